@@ -37,17 +37,21 @@ public sealed class DeletePrefixTests(ShardedNode node)
         Assert.Equal((0, ""), (ended.ExitCode, ended.Error));
     }
 
-    [Fact]
-    public async Task A_failure_says_how_many_are_gone()
+    [Theory]
+    [InlineData(503, "no-leader", "not-applied", ExitCode.Unhealthy)]
+    [InlineData(504, "outcome-unknown", "unknown", ExitCode.OutcomeUnknown)]
+    public async Task A_failed_retry_says_how_many_are_gone(int status, string code, string outcome, int exitCode)
     {
+        int batches = 0;
         await using FakeNode fake = new(request => request.Method switch
         {
             "GET" => new FakeReply(200, """{"items":[{"key":"a1"},{"key":"a2"}],"more":false}"""),
-            "POST" => new FakeReply(200, """{"results":[{"status":200,"deleted":true},{"status":503,"error":{"outcome":"not-applied"}}]}"""),
-            _ => FakeReply.Problem(503, "no-leader", "not-applied", headers: ("Retry-After", "60")),
+            "POST" when ++batches == 1 => new FakeReply(
+                200, """{"results":[{"status":200,"deleted":true},{"status":503,"error":{"code":"no-leader","outcome":"not-applied"}}]}"""),
+            _ => FakeReply.Problem(status, code, outcome, headers: ("Retry-After", "60")),
         });
         Shardctl.Ended ended = await Shardctl.RunAsync("del", "--prefix", "a", "--endpoints", $"{fake.Endpoint}");
-        Shardctl.Complained(ended, ExitCode.Unhealthy, "at least 1 key is deleted, repeat the command for the rest");
+        Shardctl.Complained(ended, exitCode, "at least 1 key is deleted, repeat the command for the rest");
     }
 
     [Theory]

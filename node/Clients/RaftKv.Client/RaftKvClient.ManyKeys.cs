@@ -125,7 +125,7 @@ public sealed partial class RaftKvClient
         {
             Run run = await PostAsync("batch", document, operations.Count, hasWrites, writeKey, plan, cancellation).ConfigureAwait(false);
             var results = run.Outcome == RequestOutcome.Applied ? Read(run.Last, ClientJson.Default.BatchDocument)?.Results : null;
-            if (results?.Length != operations.Count) return FailureOfBatch(run, wasAnswered: items is not null);
+            if (results?.Length != operations.Count) return AfterFailure(FailureOfBatch(run), items, open);
             items ??= new OperationResult[results.Length];
             foreach (int i in open)
             {
@@ -149,10 +149,18 @@ public sealed partial class RaftKvClient
         ? AttemptClassifier.Classify(status, item.Error?.Code, item.Error?.Outcome, item.Error?.Retryable)
         : AttemptResult.Answered;
 
-    /// <param name="wasAnswered">Whether an earlier attempt got results, so that a part of the batch may be applied.</param>
-    private static BatchResult FailureOfBatch(in Run run, bool wasAnswered) => run.Outcome == RequestOutcome.Applied
+    private static BatchResult FailureOfBatch(in Run run) => run.Outcome == RequestOutcome.Applied
         ? new BatchResult(RequestOutcome.Unknown, [], NotRaftKv(run.Last))
-        : new BatchResult(wasAnswered ? RequestOutcome.Unknown : run.Outcome, [], ExplainUnknownAdd(run.Last.Error));
+        : new BatchResult(run.Outcome, [], ExplainUnknownAdd(run.Last.Error));
+
+    /// <summary>Earlier results still hold when an attempt fails, but that attempt may have applied the open operations.</summary>
+    private static BatchResult AfterFailure(BatchResult failure, OperationResult[]? earlier, int[] open)
+    {
+        if (earlier is null) return failure;
+        if (failure.Outcome == RequestOutcome.Unknown)
+            foreach (int i in open) earlier[i] = earlier[i] with { Outcome = RequestOutcome.Unknown, Error = failure.Error };
+        return new BatchResult(RequestOutcome.Applied, [.. earlier], null);
+    }
 
     private Task<Run> PostAsync(
         string operation, ReadOnlyMemory<byte> document, int size, bool hasWrites, WriteKey? writeKey, RequestPlanOptions plan,
