@@ -1681,6 +1681,9 @@ public enum Mutant
 
     /// <summary>The token key stays when an initial member is removed that has never reported its disk.</summary>
     SilentMemberHoldsNoTokenKey,
+
+    /// <summary>A report says which shards are purging before all nodes can read that.</summary>
+    PurgeReportedBeforeUpgrade,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

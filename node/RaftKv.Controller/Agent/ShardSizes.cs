@@ -67,12 +67,16 @@ internal sealed class ShardSizes(GroupWorker worker)
             _counting = new Counting(worker, report.Id, known, count, (long)machine.CommittedBytes, OnStepped);
         }
 
+        bool mayReportPurge = state.Version >= Feature.PurgeReports.Version;
+#if MUTANTS
+        mayReportPurge |= Mutants.On(Mutant.PurgeReportedBeforeUpgrade);
+#endif
         return report with
         {
             Bytes = known.Bytes,
             LiveBytes = known.Counted.LiveBytes,
             MiddleHash = known.Counted.Middle,
-            IsPurging = known.IsPurging && state.Version >= Feature.PurgeReports.Version,
+            IsPurging = known.IsPurging && mayReportPurge,
         };
     }
 

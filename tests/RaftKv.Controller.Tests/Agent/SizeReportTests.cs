@@ -1,3 +1,4 @@
+using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.Raft;
 
@@ -24,6 +25,27 @@ public sealed class SizeReportTests
             ShardRecord shard = node.Agent.State.Shards[AgentNode.Shard];
             ShardReport report = new(shard.Id, new Term(term), shard.Epoch, shard.Members);
             return sizes.AddTo(report, machine, isAsleep: true, node.Agent.State).Bytes;
+        }
+    }
+
+    [Theory]
+    [InlineData(7, false)]
+    [InlineData(8, true)]
+    public void A_leader_reports_the_purge_of_its_shard_once_all_nodes_can_read_that(byte version, bool reports)
+    {
+        AgentNode node = new();
+        node.Pass(3_000);
+        ShardSizes sizes = new(node.Host.Worker);
+        KvStateMachine machine = (KvStateMachine)node.Host.Worker.MachineOf(AgentNode.Shard)!;
+        ShardRecord shard = node.Agent.State.Shards[AgentNode.Shard];
+        Assert.False(IsReported());
+        machine.BecomeShard(new HashRange(0, 1UL << 63), shard.Epoch);
+        Assert.Equal(reports, IsReported());
+
+        bool IsReported()
+        {
+            ShardReport report = new(shard.Id, new Term(1), shard.Epoch, shard.Members);
+            return sizes.AddTo(report, machine, isAsleep: false, node.Agent.State with { Version = version }).IsPurging;
         }
     }
 }
