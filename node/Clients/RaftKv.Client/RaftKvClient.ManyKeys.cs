@@ -133,12 +133,14 @@ public sealed partial class RaftKvClient
                 items[i] = ResultOf(results[i], operations[i], run with { MayBeApplied = mayBeApplied });
             }
 
+            if (!retriesItems) return new BatchResult(run.Outcome, [.. items], null);
+
             // A refusal that the shard has not recorded may turn out otherwise in the next attempt, which carries that operation too.
             open = Array.FindAll(open, i => ClassOf(results[i]) is not (AttemptResult.Answered or AttemptResult.Settled));
             bool mayPass =
                 open.Any(i => ClassOf(results[i]) is AttemptResult.Lost or AttemptResult.Overloaded or AttemptResult.Unavailable);
             long remaining = deadline - NowMicros - pause;
-            if (!retriesItems || !mayPass || remaining < pause) return new BatchResult(run.Outcome, [.. items], null);
+            if (!mayPass || remaining < pause) return new BatchResult(run.Outcome, [.. items], null);
             await Task.Delay(TimeSpan.FromMicroseconds(pause), _time, cancellation).ConfigureAwait(false);
             plan = plan with { TimeoutMicros = remaining };
         }

@@ -90,6 +90,20 @@ public sealed class QuotaGateTests
         KvResponse ResultOf(TestCall call) => operation == KvOperation.Batch ? call.Ended.Items[0] : call.Ended;
     }
 
+    [Fact]
+    public void A_replayed_batch_whose_writes_share_a_record_gets_its_first_answers()
+    {
+        RouterNode node = RouterNode.Alone();
+        KvBatch batch = new(1, [new KvBatchItem(0, Put("q/a")), new KvBatchItem(1, Put("q/b"))]);
+        KvRequest write = new(KvOperation.Batch, default, batch.Encode(), IdempotencyKey: Entries.Bytes("once"));
+        KvResponse first = node.Call(write).Ended;
+        node.Call(Delete("q/a"));
+        node.Call(Delete("q/b"));
+        KvResponse again = Full(node, s_keys).Call(write).Ended;
+        Assert.Null(again.Error);
+        Assert.Equal(first.Items.Select(item => (item.Revision, true)), again.Items.Select(item => (item.Revision, item.IsReplay)));
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

@@ -145,7 +145,10 @@ internal sealed class IdempotencyTable
         NameOf(key: default, level, request, BatchRecord.WholeBatch, fingerprint);
 
     /// <summary>Returns what the shard's batch records say of the writes under this idempotency key, or null if it has none.</summary>
-    /// <remarks>A write that has a slot there without a recollection is another user's.</remarks>
+    /// <remarks>
+    /// A slot has the write's first result, or a refusal if another batch has used the idempotency key. It has null if the record is
+    /// another user's, which decides nothing.
+    /// </remarks>
     public Dictionary<BatchSlot, Recollection?>? RecallBatch(in WriteName batch)
     {
         if (!MayHaveBatch(batch)) return null;
@@ -235,7 +238,7 @@ internal sealed class IdempotencyTable
         _row.Clear();
         WriteRecord.WriteHeader(_row, record.Fingerprint, entry);
         _row.Raw(record.Result.Span);
-        AddRow(record.Id, record.IsShort, record.DeadlineMillis, isBatch: record.Result.Span[0] == BatchRecord.Flag);
+        AddRow(record.Id, record.IsShort, record.DeadlineMillis, BatchRecord.IsOne(record.Result.Span));
         return true;
     }
 

@@ -35,7 +35,7 @@ internal sealed class IdempotentWrites(ShardBatch shard, KeyWriter writer, Idemp
             if (Mutants.On(Mutant.DedupIgnoresItem)) position = 0;
 #endif
             WriteName name = idempotency.NameOf(item.Key, entry.FeatureLevel, request, position, batch.Fingerprint);
-            BatchSlot slot = BatchRecord.SlotOf(position, item.Key.Span);
+            BatchSlot slot = known is null && shared is null ? default : BatchRecord.SlotOf(position, item.Key.Span);
             if (AnswerWithoutWriting(item, name, known?.GetValueOrDefault(slot)) is { } answer)
             {
                 results[i] = answer;

@@ -14,10 +14,13 @@ namespace RaftKv.Kv;
 /// </remarks>
 internal static class BatchRecord
 {
-    public const byte Flag = 32;
-
     /// <summary>The position under which a batch is named as a whole.</summary>
     public const uint WholeBatch = uint.MaxValue;
+
+    private const byte Flag = 32;
+
+    /// <summary>Tells whether the result part of a record has this layout.</summary>
+    public static bool IsOne(ReadOnlySpan<byte> result) => result[0] == Flag;
 
     /// <summary>Returns the lowest id that a record of the same batch can have.</summary>
     public static WriteId FirstIdOf(in WriteId id) => id with { Name = id.Name & ~(UInt128)uint.MaxValue };

@@ -37,7 +37,7 @@ internal readonly record struct WriteRecord(ulong Fingerprint, LogIndex Index, T
 
     public bool IsTxn => (Result.Span[0] & TxnFlag) != 0;
 
-    public bool IsBatch => Result.Span[0] == BatchRecord.Flag;
+    public bool IsBatch => BatchRecord.IsOne(Result.Span);
 
     /// <summary>Throws <see cref="MalformedException"/>.</summary>
     public static WriteRecord Read(byte[] bytes)

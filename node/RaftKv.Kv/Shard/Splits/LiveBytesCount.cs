@@ -58,7 +58,7 @@ public sealed class LiveBytesCount(HashRange range, long limitBytes = 0)
     internal PrefetchPlan PlanStep(ShardBatch shard)
     {
         PrefetchPlan plan = shard.NewPlan();
-        VersionWalk.Plan(plan, _next!, NextRows(shard.Bursts));
+        VersionWalk.Plan(plan, _next!, RowsOfStep(shard.Bursts));
         return plan;
     }
 
@@ -72,8 +72,9 @@ public sealed class LiveBytesCount(HashRange range, long limitBytes = 0)
             return;
         }
 
-        int rows = NextRows(shard.Bursts);
-        _owedRows = Math.Max(0, _owedRows - rows);
+        int rows = RowsOfStep(shard.Bursts);
+        _owedRows = Math.Max(0, OwedRows(shard.Bursts) - rows);
+        WrittenRows = shard.Bursts.Rows;
         _next = VersionWalk.Step(shard, _next!, rows, isEntry: false, (key, row) =>
         {
             if (key.SequenceEqual(_lastKey.Written)) return; // An older version.
@@ -87,12 +88,8 @@ public sealed class LiveBytesCount(HashRange range, long limitBytes = 0)
         });
     }
 
-    /// <summary>Adds the latest writes to the rows that are owed, and returns the size of the next step.</summary>
-    private int NextRows(WriteBursts bursts)
-    {
-        // A snapshot replaces the counter of writes with one that begins at zero.
-        _owedRows += RowsPerWrite * Math.Max(0, bursts.Rows - (WrittenRows ?? bursts.Rows));
-        WrittenRows = bursts.Rows;
-        return (int)Math.Clamp(Math.Min(_owedRows, bursts.StepRows), BaseRows, MaxRows);
-    }
+    private int RowsOfStep(WriteBursts bursts) => (int)Math.Clamp(Math.Min(OwedRows(bursts), bursts.StepRows), BaseRows, MaxRows);
+
+    /// <summary>The count of writes can fall, because a snapshot replaces it with one that begins at zero.</summary>
+    private long OwedRows(WriteBursts bursts) => _owedRows + (RowsPerWrite * Math.Max(0, bursts.Rows - (WrittenRows ?? bursts.Rows)));
 }

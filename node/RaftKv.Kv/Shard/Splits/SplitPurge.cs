@@ -30,7 +30,7 @@ internal sealed class SplitPurge(ShardBatch shard, VersionStore versions)
     /// <summary>When the next step is due, in shard time; null when no purge is under way.</summary>
     public ulong? NextMillis => _from is null ? null : IsBehindWrites ? shard.Meta.ShardTimeMillis : _nextMillis;
 
-    /// <summary>The purge also passes new keys, so a load of ascending ones could outrun it for ever.</summary>
+    /// <summary>The purge also passes new keys. It would never end if ascending keys were written faster than it walks.</summary>
     private bool IsBehindWrites => 2 * (shard.Bursts.Rows - _writtenRows) >= KvRequest.BaseExpiryRows;
 
     public bool IsDue(in ShardSplit split)

@@ -10,11 +10,9 @@ internal sealed class QuotaCheck(ShardBatch shard, VersionStore versions, Idempo
 
         // A repeated Prepare must get the vote of the first one, whose locks the shard holds.
         if (write.Prepares is { } id && parts.Find(id) is not null) return refusals;
-        var ofBatch = write.Request.Operation == KvOperation.Batch
-            ? idempotency.RecallBatch(idempotency.NameOfBatch(shard.Meta.FeatureLevel, write.Request, fingerprint: 0))
-            : null;
+        Lazy<Dictionary<BatchSlot, Recollection?>?> ofBatch = new(() => RecallBatch(write.Request), isThreadSafe: false);
         foreach (LimitedPut put in write.Puts)
-            if (CanJudge(put) && QuotaAgainst(put, write.Reached) is { } quota && !IsReplay(write.Request, put, ofBatch))
+            if (CanJudge(put) && QuotaAgainst(put, write.Reached) is { } quota && !IsReplay(write.Request, put, ofBatch.Value))
                 refusals.Add((put.Slot, quota));
         versions.Rest();
         return refusals;
@@ -55,6 +53,10 @@ internal sealed class QuotaCheck(ShardBatch shard, VersionStore versions, Idempo
         return addition.ApplyTo(versions.NumberOf(put.Key.Span, current)) is (long sum, null)
             && Addition.TextOf(sum, stackalloc byte[Addition.MaxTextBytes]).Length > current.ValueBytes;
     }
+
+    private Dictionary<BatchSlot, Recollection?>? RecallBatch(in KvRequest request) => request.Operation == KvOperation.Batch
+        ? idempotency.RecallBatch(idempotency.NameOfBatch(shard.Meta.FeatureLevel, request, fingerprint: 0))
+        : null;
 
     private bool IsReplay(in KvRequest request, in LimitedPut put, Dictionary<BatchSlot, Recollection?>? ofBatch)
     {

@@ -7,8 +7,9 @@ namespace RaftKv.Kv;
 /// level, and costs several times as much as the rest of a put. This is a cache: it changes no result. Owned by APPLY. Hot path.
 /// </summary>
 /// <remarks>
-/// A filter takes up to half of the version cache. It is made when many seeks find nothing, and new keys then pay for a walk that fills
-/// it. Invariant: it has every key of the shard that has a version and lies before the walk's position.
+/// A filter takes up to half of the version cache, and the one that it replaces up to a quarter. It is made when many seeks find nothing,
+/// and new keys then pay for a walk that fills it. Invariant: it has every key of the shard that has a version and lies before the walk's
+/// position.
 /// </remarks>
 /// <param name="minKeys">Tests lower this, so that small shards get a filter too.</param>
 internal sealed class KeyFilter(ShardBatch shard, NewestVersions newest, int minKeys)
