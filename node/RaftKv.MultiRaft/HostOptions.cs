@@ -44,6 +44,9 @@ public sealed record HostOptions
     /// <summary>The number of disk reads that may run ahead of APPLY at once. Zero turns prefetching off.</summary>
     public int PrefetchWorkers { get; init; }
 
+    /// <summary>The number of scans that APPLY may hand to those workers at once.</summary>
+    public int WorkerScans { get; init; }
+
     /// <summary>APPLY stands still when one entry or read takes longer.</summary>
     public long ApplyStallMicros { get; init; } = 5_000_000;
 

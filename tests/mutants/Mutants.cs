@@ -1684,6 +1684,24 @@ public enum Mutant
 
     /// <summary>A report says which shards are purging before all nodes can read that.</summary>
     PurgeReportedBeforeUpgrade,
+
+    /// <summary>A worker scans a revision that the shard has not reached yet.</summary>
+    ScanPinnedAtFutureRevision,
+
+    /// <summary>A worker scans a store that lacks the rows which APPLY still holds back.</summary>
+    PinnedScanMissesHeldRows,
+
+    /// <summary>A worker scans a store that a snapshot or a removal has closed.</summary>
+    PinnedScanReadsClosedStore,
+
+    /// <summary>A worker's chunk is answered although it has skipped a value that was too large for it.</summary>
+    PinnedScanKeptWithoutValues,
+
+    /// <summary>A worker's chunk is answered although the sweep may have deleted its versions.</summary>
+    PinnedScanOutlivesCompaction,
+
+    /// <summary>A worker's chunk is answered although the shard has split or merged since the pin.</summary>
+    PinnedScanOutlivesSplit,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -57,7 +57,11 @@ public sealed class Router : IRouter
         Load = new LoadMeter(options.BootId);
         Timeouts = new Timeouts(options.RetryMicros, options.LeaderlessMicros, () => worker.RoundTripMicros);
         KeyClock keyClock = new(options.NodeName, options.WallClock, options.MaxKeyAheadMillis);
-        Serving = new ServingContext(options.NodeName, Timeouts, worker, keyClock, Load, () => Map.IsAdopted) { Pool = options.Pool };
+        Serving = new ServingContext(options.NodeName, Timeouts, worker, keyClock, Load, () => Map.IsAdopted)
+        {
+            Pool = options.Pool,
+            Scans = new ScanHandoff(worker, options.MinWorkerScanBytes),
+        };
         Tables = new TableBudget(
             options.NodeName, worker, options.MaxLeases, options.MaxPreparedBytes, options.Pool.Lender, Timeouts.PendingLeaseMicros);
         _worker = worker;

@@ -28,6 +28,11 @@ public sealed record RouterOptions(string NodeName, ulong BootId)
     /// <summary>The largest answer that APPLY builds for a write. A larger one is read afterwards.</summary>
     public long MaxInlineAnswerBytes { get; init; } = 256 * Limits.Kibi;
 
+    /// <summary>
+    /// Lists that wait for each other go to workers while their answers have this mean size. With 0, which tests use, even a lone one does.
+    /// </summary>
+    public long MinWorkerScanBytes { get; init; } = 8 * Limits.Kibi;
+
     /// <inheritdoc cref="Limits.MaxLeasesPerNode"/>
     public long MaxLeases { get; init; } = Limits.Default.MaxLeasesPerNode;
 

@@ -14,6 +14,10 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     private PiggybackedReads? _piggybacks;
     private bool _isPrefetched;
     private bool _isByLease;
+    private bool _isHandedOff;
+
+    /// <summary>The scans that a worker has been given, until the read is served again.</summary>
+    private WorkerScan? _workerScan;
 
     /// <summary>
     /// The shard's version according to the node that routed the request. Each split increments the version, so a replica with a higher one
@@ -160,8 +164,14 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
         KvRequest read = KvRequest.Decode(request);
         KvStateMachine state = (KvStateMachine)machine;
         _isByLease = isByLease;
+        WorkerScan? scanned = _workerScan;
         KvResponse? response = Context.GaugedReads > 0 ? ServeGauged(state, group, term, read) : ServeOrWait(state, group, term, read);
-        if (response is { Error: null } && _piggybacks is not null) response = _piggybacks.AddTo(response, read, Barrier!.Value.At);
+        if (response is { Error: null } && _piggybacks is not null)
+            response = _piggybacks.AddTo(response, read, Barrier!.Value.At, scanned?.Piggybacked ?? []);
+
+        // A read that must wait again keeps no worker's result, because nothing would bound the memory of such results.
+        if (scanned is not null) ReleaseWorkerScan();
+        if (response is not null && IsList(read)) Context.Scans.OnAnswered(response.ValueBytes);
         if (response?.ValueBytes > Context.Pool?.SmallBytes) Context.Pool.MakeRoom?.Invoke(0);
         if (response is not null && !TryReserve(response.ValueBytes)) response = Drop(response, read.Operation, response.ValueBytes);
         if (response is not null) Complete(isByLease ? response with { IsByLease = true } : response);
@@ -190,6 +200,8 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     protected virtual void OnPrefetching()
     {
     }
+
+    private static bool IsList(in KvRequest read) => read.Operation is KvOperation.List or KvOperation.EtcdList;
 
     /// <summary>Without the gauge, a crowd of large reads would keep APPLY busy for seconds with answers that it then drops.</summary>
     private KvResponse? ServeGauged(KvStateMachine state, GroupId group, Term term, in KvRequest read)
@@ -230,7 +242,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
         return KvResponse.Needing(neededBytes, answer.Node, answer.Group);
     }
 
-    private ShardAnswers AnswersOf(GroupId group, Term term) => new(Context, request, group, term);
+    private ShardAnswers AnswersOf(GroupId group, Term term) => new(Context, request, group, term) { Scanned = _workerScan?.Addressed };
 
     private void AddClaim(GroupId group, Conflicted locked)
     {
@@ -247,7 +259,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
 
     /// <summary>
     /// Serves the read, or returns null if it must wait: for a watched key to change, for the replica to catch up, for a cross-shard
-    /// transaction to finish, or for its rows to be loaded. In that case <see cref="Serve"/> is called again later.
+    /// transaction to finish, or for its rows to be read. In that case <see cref="Serve"/> is called again later.
     /// </summary>
     private KvResponse? ServeOrWait(KvStateMachine state, GroupId group, Term term, in KvRequest read)
     {
@@ -256,7 +268,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
 
         // A stale list gets the keys out of a replica whose merge or transactions may never end. Its answer names the covered hashes.
         if (read is { Operation: KvOperation.List, Consistency: KvConsistency.Stale })
-            return TryPrefetch(state, term, read) ? null : answers.Serve(state, read, AgeMicros, TimeMillis);
+            return TryUseWorkers(state, term, read) ? null : answers.Serve(state, read, AgeMicros, TimeMillis);
         if (state.IsSealed) return answers.Describe(state.Applied, new Conflicted(new Conflict(ConflictKind.Sealed), state.Meta.Epoch));
         bool isSequenced = state.Meta.IsSequenced || Barrier is not null;
 
@@ -264,7 +276,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
         // node must route the read again with a newer shard map.
         if (isSequenced && state.Meta.Epoch.Version > KnownVersion && read.Operation != KvOperation.Reach) return answers.AfterSplit(state);
         if (read.Operation == KvOperation.Changes && TryAwaitChange(state, group, term, ChangesRequest.Decode(read.Value))) return null;
-        if (!isSequenced) return TryPrefetch(state, term, read) ? null : answers.Serve(state, read, AgeMicros, TimeMillis);
+        if (!isSequenced) return TryUseWorkers(state, term, read) ? null : answers.Serve(state, read, AgeMicros, TimeMillis);
         if (!state.TryBeginRead(ref _point, read, Barrier, KnownVersion, out ReadWait wait))
         {
             WaitsFor = wait.Part is null ? WaitReason.CatchUp : WaitReason.Locked;
@@ -276,7 +288,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
         WaitsFor = WaitReason.Apply;
         try
         {
-            if (TryPrefetch(state, term, read)) return null;
+            if (TryUseWorkers(state, term, read)) return null;
             KvResponse response = answers.Serve(state, read, AgeMicros, TimeMillis, isExact: Barrier is { IsExact: true });
             response.LacksReadRevision = Barrier is null;
             return response;
@@ -287,10 +299,35 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
         }
     }
 
+    private bool TryUseWorkers(KvStateMachine state, Term term, in KvRequest read) =>
+        TryPrefetch(state, term, read) || TryHandOff(state, term, read);
+
+    /// <summary>A list goes to a worker at most once. If the worker's result does not hold, APPLY scans the rows itself.</summary>
+    private bool TryHandOff(KvStateMachine state, Term term, in KvRequest read)
+    {
+        if (!IsList(read) || _isHandedOff || !Context.Scans.IsDue) return false;
+        KvListRequest list = KvListRequest.Decode(read.Value);
+        if (!Context.Scans.MayBeLong(list)) return false;
+        PinnedScan? addressed = state.Pin(list);
+        PinnedScan?[] piggybacked = _piggybacks?.Pin(read, Barrier!.Value.At) ?? [];
+        if (addressed is null && Array.TrueForAll(piggybacked, static scan => scan is null)) return false;
+
+        _workerScan = new WorkerScan(addressed, piggybacked, read.Operation == KvOperation.EtcdList ? Context.Scans.TakeBuffer() : null);
+        _isHandedOff = Context.Worker.TryServeAfter(state.NewPlan().OfScan(_workerScan), this, term, _isByLease);
+        if (!_isHandedOff) ReleaseWorkerScan();
+        return _isHandedOff;
+    }
+
+    private void ReleaseWorkerScan()
+    {
+        Context.Scans.Release(_workerScan!);
+        _workerScan = null;
+    }
+
     /// <summary>A read is prefetched at most once. If its rows have left the caches again by then, APPLY reads them itself.</summary>
     private bool TryPrefetch(KvStateMachine state, Term term, in KvRequest read)
     {
-        if (_isPrefetched || !Context.Worker.Prefetcher.Serves(state)) return false;
+        if (_isPrefetched || _isHandedOff || !Context.Worker.Prefetcher.Serves(state)) return false;
         _isPrefetched = state.Prefetch.Plan(read) is { Count: > 0 } plan && Context.Worker.TryServeAfter(plan, this, term, _isByLease);
         if (!_isPrefetched) return false;
         WaitsFor = WaitReason.DiskRead;

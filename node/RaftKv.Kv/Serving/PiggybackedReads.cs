@@ -38,26 +38,53 @@ internal sealed class PiggybackedReads
         return new PiggybackedReads(context, list, stores);
     }
 
+    public static bool IsWithinBudget(long scannedKeys, long bytes) => scannedKeys < MaxScannedKeys && bytes < MaxBytes;
+
+    /// <summary>Prepares the scans of the shards that are ready now for a worker. The others get null.</summary>
+    public PinnedScan?[] Pin(in KvRequest read, ulong readRevision)
+    {
+        PinnedScan?[] scans = new PinnedScan?[_stores.Length];
+        Func<KvStateMachine, int, PinnedScan?> pin = (state, _) => IsOnDisk(state) ? null : state.Pin(_list);
+        for (int i = 0; i < scans.Length; i++) scans[i] = TryRead(i, read, readRevision, pin);
+        return scans;
+    }
+
     /// <summary>Adds the pages of the piggybacked shards to the response of the shard that the request was addressed to.</summary>
-    public KvResponse AddTo(KvResponse response, in KvRequest read, ulong readRevision)
+    /// <param name="scanned">The scans of <see cref="Pin"/> after a worker has run them, or none.</param>
+    public KvResponse AddTo(KvResponse response, in KvRequest read, ulong readRevision, PinnedScan?[] scanned)
     {
         ByteWriter answers = _context.PiggybackedPages;
         answers.Clear();
-        for (int i = 0; i < _stores.Length && ScannedKeys < MaxScannedKeys && answers.Length < MaxBytes; i++)
+        ScannedKeys = 0;
+        Func<KvStateMachine, int, KvListChunk?> list = (state, i) => List(state, i < scanned.Length ? scanned[i] : null);
+        for (int i = 0; i < _stores.Length && IsWithinBudget(ScannedKeys, answers.Length); i++)
         {
             _context.EtcdRows.Clear();
-            KvListChunk? chunk = TryRead(_stores[i], _list.Piggybacks[i], read, readRevision);
+            KvListChunk? chunk = TryRead(i, read, readRevision, list);
             Piggyback.WriteAnswer(answers, chunk, _context.EtcdRows.Written);
         }
 
         return response with { Items = [new KvResponse { Value = EtcdPiece.CopyToRented(answers.Written) }] };
     }
 
+    private KvListChunk? List(KvStateMachine state, PinnedScan? scanned)
+    {
+        if (scanned is null && IsOnDisk(state)) return null;
+        ScannedKeys += scanned?.Steps ?? 0;
+        return state.List(_list, _context.EtcdRows, scanned);
+    }
+
+    /// <summary>Such a shard is left out. The sender asks all the missing shards at once, so their rows are loaded in parallel.</summary>
+    private bool IsOnDisk(KvStateMachine state) => _context.Worker.Prefetcher.Serves(state) && state.Prefetch.Plan(_list).Count > 0;
+
     /// <summary>
     /// Returns null wherever a request of its own would wait or fail. The sender then makes that request, and learns the reason.
     /// </summary>
-    private KvListChunk? TryRead(ReplicaStore store, Piggyback shard, in KvRequest read, ulong readRevision)
+    private T? TryRead<T>(int index, in KvRequest read, ulong readRevision, Func<KvStateMachine, int, T?> use)
+        where T : class
     {
+        ReplicaStore store = _stores[index];
+        Piggyback shard = _list.Piggybacks[index];
         if (store.BeginRead() is not KvStateMachine state) return null;
         bool hasSplit = state.Meta.Epoch.Version > shard.Version;
         bool isCompacted = readRevision < state.Meta.CompactRevision;
@@ -72,11 +99,7 @@ internal sealed class PiggybackedReads
         try
         {
             ReadPoint point = default;
-            if (!state.TryBeginRead(ref point, read, barrier, shard.Version, out _)) return null;
-
-            // The sender asks all the missing shards at once, so their rows are then loaded in parallel.
-            bool isOnDisk = _context.Worker.Prefetcher.Serves(state) && state.Prefetch.Plan(_list).Count > 0;
-            return isOnDisk ? null : state.List(_list, _context.EtcdRows);
+            return state.TryBeginRead(ref point, read, barrier, shard.Version, out _) ? use(state, index) : null;
         }
         catch (StoreDamagedException damage)
         {

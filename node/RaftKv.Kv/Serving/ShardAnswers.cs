@@ -13,6 +13,9 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
     /// <summary>The node that the response names. A follower that answers for its leader names the leader.</summary>
     public string NodeName { get; init; } = context.NodeName;
 
+    /// <summary>What a worker has read for this request, if it is a list.</summary>
+    public PinnedScan? Scanned { get; init; }
+
     public static string Compacted(ulong revision, ulong oldest) =>
         $"revision {revision} is older than the history kept, which begins at {oldest}";
 
@@ -147,8 +150,11 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
             : (ErrorCode.WrongShard, $"the shard owns no hash of {asked.Range}");
         if (error is not null) return At(state) with { Error = error, Detail = detail };
         etcdRows?.Clear();
-        KvListChunk chunk = state.List(asked, etcdRows)!;
-        return At(state) with { Value = etcdRows is null ? chunk.Encode() : new EtcdPiece(chunk, etcdRows.WrittenMemory).Encode() };
+        KvListChunk chunk = state.List(asked, etcdRows, Scanned)!;
+        ReadOnlyMemory<byte> value = etcdRows is null ? chunk.Encode() : new EtcdPiece(chunk, etcdRows.WrittenMemory).Encode();
+
+        // A worker has read the revision that was the newest at its pin.
+        return At(state.Applied, state.Meta.Epoch, asked.Revision == 0 ? chunk.Revision : state.Now) with { Value = value };
     }
 
     /// <summary>Returns an error if the shard cannot be read at this revision. Zero means the newest revision.</summary>

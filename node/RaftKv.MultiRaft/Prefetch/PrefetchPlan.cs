@@ -27,6 +27,9 @@ public sealed class PrefetchPlan(GroupId group, LogIndex applied, Func<bool, IRo
 
     public int Count => _loads.Count;
 
+    /// <summary>Whether the plan was made by <see cref="OfScan"/>.</summary>
+    internal bool IsWorkerScan { get; private set; }
+
     internal GroupId Group => group;
 
     internal LogIndex Applied => applied;
@@ -38,6 +41,14 @@ public sealed class PrefetchPlan(GroupId group, LogIndex applied, Func<bool, IRo
         bool isCached = Count < MaxMissedProbes
             && load.Run(openLoader, isProbe: true, () => load.Lane == PrefetchLane.Keys || ++rows <= MaxProbedRows) is not null;
         if (!isCached && Count < MaxLoads) _loads.Add(load);
+    }
+
+    /// <summary>Makes a scan whose result is kept the plan's only load. It runs even if its rows are cached.</summary>
+    public PrefetchPlan OfScan(RowLoad scan)
+    {
+        _loads.Add(scan);
+        IsWorkerScan = true;
+        return this;
     }
 
     /// <summary>Only the <see cref="Prefetcher"/> may use this once a load runs, under its lock.</summary>

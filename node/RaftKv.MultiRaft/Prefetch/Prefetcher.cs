@@ -17,8 +17,8 @@ public enum PrefetchLane
 }
 
 /// <summary>
-/// PREFETCH: reads rows from the disk in parallel and discards them, so that APPLY then finds them in the page cache. It decides nothing,
-/// and a job that fails or is refused costs only time.
+/// PREFETCH: reads rows from the disk in parallel and discards them, so that APPLY then finds them in the page cache. On a large host it
+/// also runs scans, whose results APPLY checks. A job that fails or is refused costs only time.
 /// </summary>
 /// <remarks>Any thread may use this class. Each of the <see cref="Workers"/> is a pump that needs a thread.</remarks>
 public sealed class Prefetcher

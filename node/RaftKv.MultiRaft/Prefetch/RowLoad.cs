@@ -2,7 +2,7 @@ using RaftKv.MultiRaft.Ports;
 
 namespace RaftKv.MultiRaft.Prefetch;
 
-/// <summary>Reads the rows of one key or one scan, and discards them. It is immutable, and touches nothing but the store.</summary>
+/// <summary>Reads the rows of one key or one scan on a worker. It touches nothing that APPLY uses meanwhile, except the store.</summary>
 public abstract class RowLoad
 {
     /// <summary>A load that may keep a worker for long must name another lane.</summary>

@@ -327,6 +327,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         MaxPersistQueueBytes = Math.Max(options.Resources.Memory.PumpQueueBytes, options.MaxInflightBytes),
         MaxBatchBytes = options.Resources.Memory.LogBatchBytes,
         PrefetchWorkers = options.Resources.Memory.PrefetchWorkers,
+        WorkerScans = options.Resources.WorkerScans,
         MaxApplyQueueBytes = options.Resources.Memory.PumpQueueBytes,
         MaxWaitingEntryBytes = options.Resources.Memory.WaitingEntryBytes,
         SnapshotEntries = (ulong)options.SnapshotEntries,

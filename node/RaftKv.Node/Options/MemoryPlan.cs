@@ -89,6 +89,9 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     /// <summary>Each worker pins a block of every level of a store while it reads, and a block may hold the largest value.</summary>
     public int PrefetchWorkers => (int)Size(1, 4, 8, 16, 32);
 
+    /// <summary>At most half of the <see cref="PrefetchWorkers"/> run scans at once.</summary>
+    public int WorkerScans => (int)Size(1, 0, 0, 4, 16);
+
     public long LogBatchBytes => Size(Mebi, 2, 4, 4, 16);
 
     public long WaitingEntryBytes => Size(Mebi, 1, 2, 4, 32, 128);
@@ -156,6 +159,8 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
         // Values, lock indexes and folder filters take half a version cache each, runs and key counts a whole one, and links a sixteenth.
         new("read-caches", VersionCacheBytes / 16 * 57, "small values, key counts, indexes and filters", "the node reads the store"),
 
+        new("worker-scans", WorkerScans * WorkerScanBytes, "ranges that run in parallel, and their caches", "ranges take turns"),
+
         // The objects and their index take as much again as the events.
         new("recent-events", 2 * RecentEventBytes, "the latest watch events", "the node reads the store"),
         new("leases", Leases * LeaseBytes, "leases", "grants are rejected"),
@@ -184,6 +189,9 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     /// What remains of the heap for garbage and spare buffers when all other parts are full. A node that is too small for heavy load has none.
     /// </summary>
     private long SlackBytes => memoryBytes < LoadBytes ? 0 : (HeapBytes ?? ((memoryBytes ?? PlentyBytes) / 4 * 3)) / 10;
+
+    /// <summary>A scan's buffer of rows, and its cache of runs with their links.</summary>
+    private long WorkerScanBytes => (2 * Mebi) + (VersionCacheBytes / KvStateMachine.WorkerScansPerCache / 16 * 17);
 
     /// <summary>What the limit allows beyond <see cref="PlentyBytes"/>.</summary>
     private long SpareBytes => SpareOf(memoryBytes ?? 0);

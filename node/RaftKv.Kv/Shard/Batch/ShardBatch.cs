@@ -103,6 +103,9 @@ internal sealed class ShardBatch
     /// <summary><see cref="View"/> if later versions may exist; 0 if the newest ones are wanted.</summary>
     public ulong Past => View < LastWritten ? View : 0;
 
+    /// <summary>The shard time as a read sees it. Unlike that of the last entry, it also advances on a quiet shard.</summary>
+    public ulong ReadTimeMillis => Math.Max(Meta.ShardTimeMillis, Volatile.Read(ref _readTimeMillis));
+
     /// <summary>The reserved revision of the oldest undecided part. It may still write at any later revision.</summary>
     public ulong Held { get; set; } = ulong.MaxValue;
 
@@ -163,7 +166,7 @@ internal sealed class ShardBatch
 #if MUTANTS
         usesStamp &= !Mutants.On(Mutant.EntryUsesReadTime);
 #endif
-        return version.TtlLeft(usesStamp ? Meta.ShardTimeMillis : Math.Max(Meta.ShardTimeMillis, Volatile.Read(ref _readTimeMillis)));
+        return version.TtlLeft(usesStamp ? Meta.ShardTimeMillis : ReadTimeMillis);
     }
 
     public void BeginEntry(in Entry entry)

@@ -20,6 +20,18 @@ internal sealed class EmptyRanges(int minKeys)
     private readonly List<EmptyRange> _ranges = [];
     private int _evicted;
 
+    /// <summary>Whether a scan has stepped over enough deleted keys in a row for a range.</summary>
+    public bool HasGrown { get; private set; }
+
+    /// <summary>Copies the ranges that reach into these keys, for a scan on another thread. The copy does not see later writes.</summary>
+    public EmptyRanges CopyOf(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
+    {
+        EmptyRanges copy = new(minKeys);
+        for (int at = _ranges.IndexFrom(start); at < _ranges.Count && KeyStretches.IsBefore(_ranges[at].Start, end); at++)
+            copy._ranges.Add(_ranges[at]);
+        return copy;
+    }
+
     /// <summary>The first range that ends after the key; null if there is none.</summary>
     public EmptyRange? From(ReadOnlySpan<byte> key) => _ranges.IndexFrom(key) is var at && at < _ranges.Count ? _ranges[at] : null;
 
@@ -27,6 +39,7 @@ internal sealed class EmptyRanges(int minKeys)
     /// <param name="keys">How many deleted keys it has stepped over, and <paramref name="since"/> the revision of the newest delete.</param>
     public void Add(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end, int keys, ulong since)
     {
+        HasGrown |= keys >= minKeys;
         int first = _ranges.IndexFrom(start);
         if (first > 0 && start.SequenceEqual(_ranges[first - 1].End)) first--;
         int last = first;

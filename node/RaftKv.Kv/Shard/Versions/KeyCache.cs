@@ -6,7 +6,7 @@ namespace RaftKv.Kv;
 
 /// <summary>
 /// A few bytes for each of many keys, within a bound of memory. The records lie one behind the other in chunks, so a million keys are no
-/// work for the garbage collector, and take a third of a dictionary's room. Owned by APPLY. Hot path.
+/// work for the garbage collector, and take a third of a dictionary's room. Owned by one thread at a time. Hot path.
 /// </summary>
 /// <remarks>
 /// <code>

@@ -1,5 +1,4 @@
 using RaftKv.Contracts;
-using RaftKv.Contracts.Etcd;
 using RaftKv.MultiRaft.Prefetch;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -19,9 +18,6 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
 {
     /// <summary>The most keys that one chunk looks at. Deleted and foreign keys cost time too, while other requests wait.</summary>
     public const int MaxListSteps = 2_000;
-
-    /// <summary>A chunk that only measures ends at so many times its bytes. At a past revision it may have to read the values.</summary>
-    private const int MeasuredChunks = 8;
 
     private readonly KeyCounter _counter = new(shard, versions);
 
@@ -46,7 +42,8 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
 
     /// <summary>A chunk of what is asked for, or null when the shard owns none of the hashes wanted.</summary>
     /// <param name="etcdRows">Takes the rows in place of the chunk, as <see cref="EtcdPiece.Rows"/>.</param>
-    public KvListChunk? List(KvListRequest asked, ByteWriter? etcdRows = null)
+    /// <param name="scanned">What a worker has read for this request. It is used if it still holds.</param>
+    public KvListChunk? List(KvListRequest asked, ByteWriter? etcdRows = null, PinnedScan? scanned = null)
     {
         if (shard.Meta.Range.Intersect(asked.Range) is not { } covered) return null;
         ulong revision = asked.Revision == 0 ? shard.Now : asked.Revision;
@@ -54,13 +51,29 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
         if (Mutants.On(Mutant.ListChunksOfDifferentStates)) revision = shard.Meta.Revision;
 #endif
         shard.WriteHeld();
-        if (!CountsByBlocks(asked, covered)) return Scan(asked, covered, revision, etcdRows);
-        KvListChunk chunk = asked.CountOnly
-            ? new(covered, revision, asked.Start, 0, [])
-            : Scan(asked with { CountsRest = false }, covered, revision, etcdRows);
-        if (chunk.Next is not { } start || (!asked.CountOnly && chunk.Count < asked.MaxRows)) return chunk;
-        (ulong count, byte[]? next) = _counter.Count(start.ToArray(), asked.End.ToArray(), revision, MaxListSteps);
-        return chunk with { Count = chunk.Count + count, Next = next is null ? default(ReadOnlyMemory<byte>?) : next };
+        bool countsByBlocks = CountsByBlocks(asked, covered);
+        if (countsByBlocks && asked.CountOnly) return CountRest(new KvListChunk(covered, revision, asked.Start, 0, []), asked);
+        KvListChunk chunk = scanned?.TakeResult(shard.Meta, etcdRows)
+            ?? ScanOf(asked, covered, revision, countsByBlocks).Run(versions.Scan, etcdRows, versions.Gauge);
+        return countsByBlocks && chunk.Count >= asked.MaxRows ? CountRest(chunk, asked) : chunk;
+    }
+
+    /// <summary>Prepares the scan of a list for a worker. Returns null if APPLY must run it, or can answer without a scan.</summary>
+    public PinnedScan? Pin(KvListRequest asked)
+    {
+        if (asked.CountOnly || asked.MaxBytes > PinnedScan.MaxBytes || versions.Gauge is not null) return null;
+        if (shard.Meta.Range.Intersect(asked.Range) is not { } covered) return null;
+        ulong revision = asked.Revision == 0 ? shard.Now : asked.Revision;
+
+        // The shard may reach a future revision before the answer, but the worker would have missed its writes.
+        bool isFuture = revision > shard.Now;
+#if MUTANTS
+        isFuture &= !Mutants.On(Mutant.ScanPinnedAtFutureRevision);
+        if (Mutants.On(Mutant.PinnedScanMissesHeldRows)) return versions.Pin(ScanOf(asked, covered, revision, countsByBlocks: false));
+#endif
+        if (isFuture) return null;
+        shard.WriteHeld();
+        return versions.Pin(ScanOf(asked, covered, revision, CountsByBlocks(asked, covered)));
     }
 
     /// <summary>Plans what <see cref="List"/> will read.</summary>
@@ -68,7 +81,7 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
     {
         if (shard.Meta.Range.Intersect(asked.Range) is not { } covered) return;
         shard.WriteHeld();
-        uint maxBytes = (uint)Math.Min(uint.MaxValue, (asked.MeasureOnly ? MeasuredChunks : 1L) * asked.MaxBytes);
+        uint maxBytes = (uint)Math.Min(uint.MaxValue, (asked.MeasureOnly ? ChunkScan.MeasuredChunks : 1L) * asked.MaxBytes);
         asked = asked with { Range = covered, Revision = asked.Revision == 0 ? shard.Now : asked.Revision, MaxBytes = maxBytes };
         if (!CountsByBlocks(asked, covered))
         {
@@ -86,64 +99,14 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
         (asked.CountsRest || asked is { CountOnly: true, MaxRows: uint.MaxValue })
         && (covered == shard.Meta.Range || (new EtcdRange(asked.Start, asked.End).Hash is { } hash && covered.Contains(hash)));
 
-    private KvListChunk Scan(KvListRequest asked, HashRange covered, ulong revision, ByteWriter? etcdRows)
+    private ChunkScan ScanOf(KvListRequest asked, HashRange covered, ulong revision, bool countsByBlocks) =>
+        new(countsByBlocks ? asked with { CountsRest = false } : asked, covered, revision, shard.ReadTimeMillis);
+
+    /// <summary>Adds the keys that follow a chunk to its count.</summary>
+    private KvListChunk CountRest(KvListChunk chunk, KvListRequest asked)
     {
-        List<KvRow> rows = [];
-        ulong count = 0;
-        long bytes = 0;
-        using KeyScan scan = versions.Scan.Open(asked.Start.Span, asked.End, revision);
-        for (int steps = 0; scan.MoveNext(); steps++)
-        {
-            bool isRest = count >= asked.MaxRows;
-            bool isFull = asked.MeasureOnly ? bytes > (long)MeasuredChunks * asked.MaxBytes : etcdRows?.Length > asked.MaxBytes;
-            if (steps >= MaxListSteps || (isRest ? !asked.CountsRest : isFull)) return Chunk(scan.AfterLast.ToArray());
-
-            // First the hash: of a key of the other half of a split, some rows may be gone.
-            bool isCovered = covered.IsFull || covered.Contains(KeyHash.Of(scan.Key));
-            bool isCounted = asked.CountOnly || isRest;
-            if (!isCovered || scan.Find(isCounted) is not { HasValue: true } version) continue;
-            if (asked.IsStrict && !isCounted && !Fits(version)) return Chunk(scan.Key.ToArray());
-            if (!isCounted && !TryShow(version)) return Chunk(scan.AfterLast.ToArray());
-            count++;
-        }
-
-        return Chunk(default(ReadOnlyMemory<byte>?));
-
-        bool Fits(in KeyVersion version) => etcdRows?.Length + scan.Key.Length + (asked.KeysOnly ? 0 : version.ValueBytes) <= asked.MaxBytes;
-
-        bool TryShow(in KeyVersion version)
-        {
-            if (asked.MeasureOnly)
-            {
-                bytes += EtcdWire.SizeOfRow(scan.Key.Length, version, asked.KeysOnly ? 0 : version.ValueBytes);
-                return true;
-            }
-
-            if (etcdRows is null) return TryAdd(version);
-            if (!asked.KeysOnly && versions.Gauge is { } gauge && gauge.Skips(version.ValueBytes))
-                return gauge.Bytes <= asked.MaxBytes;
-            ReadOnlySpan<byte> value = asked.KeysOnly ? default : scan.ValueOf(version);
-            ulong ttl = asked.WantsTtl ? shard.TtlLeftOf(version) : 0;
-            EtcdWire.WriteRow(etcdRows, RangeResponse.KvsFieldNumber, scan.Key, version, value, ttl);
-            return true;
-        }
-
-        bool TryAdd(in KeyVersion version)
-        {
-            int valueBytes = asked.KeysOnly ? 0 : version.ValueBytes;
-            bytes += scan.Key.Length + valueBytes;
-            bool isTooLarge = bytes > asked.MaxBytes;
-            if (isTooLarge && rows.Count > 0) return false;
-            bool isLeftOut = isTooLarge && valueBytes > 0;
-            byte[] value = isLeftOut || valueBytes == 0 ? [] : scan.ValueOf(version).ToArray();
-            KvRow row = new(scan.Key.ToArray(), version.Revision, version.Created, version.Version,
-                shard.TtlLeftOf(version), isLeftOut, value);
-            rows.Add(asked.WantsLeases ? row with { Lease = version.Lease } : row);
-            return true;
-        }
-
-        // The next chunk resumes at a key and a zero. So a page can end there: its cursor is the key after which the next page resumes.
-        KvListChunk Chunk(ReadOnlyMemory<byte>? next) =>
-            new(covered, revision, next, count, [.. rows]) { MeasuredBytes = asked.MeasureOnly ? bytes : null };
+        if (chunk.Next is not { } start) return chunk;
+        (ulong count, byte[]? next) = _counter.Count(start.ToArray(), asked.End.ToArray(), chunk.Revision, MaxListSteps);
+        return chunk with { Count = chunk.Count + count, Next = next is null ? default(ReadOnlyMemory<byte>?) : next };
     }
 }

@@ -6,9 +6,9 @@ namespace RaftKv.Kv;
 /// <summary>
 /// Goes over the keys of a range in order, as of a revision. It jumps over the <see cref="EmptyRanges"/> that are known, and adds those
 /// that it finds. It opens no cursor for a range that <see cref="FolderFilters"/> excludes. One scan at a time, over
-/// a store that holds everything written. Owned by APPLY. Hot path.
+/// a store that holds everything written. Owned by one thread. Hot path.
 /// </summary>
-internal sealed class KeyScan(IOrderedStore store, EmptyRanges empty, FolderFilters folders, Runs runs) : IDisposable
+internal sealed class KeyScan(IOrderedStore store, EmptyRanges empty, FolderFilters? folders, Runs runs) : IDisposable
 {
     /// <summary>Versions of one key that are stepped over before the rest is jumped. A seek costs as much as ten steps.</summary>
     private const int MaxVersionSteps = 8;
@@ -57,7 +57,7 @@ internal sealed class KeyScan(IOrderedStore store, EmptyRanges empty, FolderFilt
         _after.Raw(start);
         _prefix.Clear();
         (_end, _revision, _deleted, _ahead) = (end, revision, null, jumps ? empty.From(start) : null);
-        if (folders.Excludes(new EtcdRange(_after.WrittenMemory, end))) return this;
+        if (folders?.Excludes(new EtcdRange(_after.WrittenMemory, end)) == true) return this;
         Steps += StepsToOpen;
         _cursor = store.OpenCursor(end.IsEmpty ? [RowLayout.VersionTag + 1] : RowsOf(end.Span));
         return this;
@@ -69,13 +69,13 @@ internal sealed class KeyScan(IOrderedStore store, EmptyRanges empty, FolderFilt
         if (_cursor is not { } cursor) return false;
         if (!TryPassKey(cursor) || !cursor.IsValid)
         {
-            if (_prefix.Length == 0 && _deleted is null) Steps += folders.OnMiss(new EtcdRange(_after.WrittenMemory, _end));
+            if (_prefix.Length == 0 && _deleted is null) Steps += folders?.OnMiss(new EtcdRange(_after.WrittenMemory, _end)) ?? 0;
             EndEmpty(_end.IsEmpty ? _after.Written : _end.Span);
             return false;
         }
 
         Steps++;
-        if (_prefix.Length == 0) folders.OnHit();
+        if (_prefix.Length == 0) folders?.OnHit();
         ReadOnlySpan<byte> row = cursor.Key;
         IsNewer = RowLayout.RevisionOf(row) > _revision;
         bool isDeleted = RowLayout.IsDeleteValue(cursor.Value);

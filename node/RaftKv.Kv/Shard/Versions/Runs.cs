@@ -9,7 +9,7 @@ namespace RaftKv.Kv;
 /// <summary>
 /// Reads the versions that lie in the change index: see <see cref="ValuePlacement"/>. A lookup there costs as much as twenty steps of a
 /// cursor, so it keeps which revision leads to which, and the versions up to 32 KiB that ranges have read. Neither changes a result, because a
-/// revision's change never changes. Owned by APPLY. Hot path.
+/// revision's change never changes. Owned by one thread at a time. Hot path.
 /// </summary>
 /// <param name="cacheBytes">The shard's share. Versions take as much again once ranges read so much, and links a sixteenth.</param>
 internal sealed class Runs(IOrderedStore store, GroupId group, long cacheBytes)

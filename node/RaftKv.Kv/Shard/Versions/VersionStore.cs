@@ -16,6 +16,7 @@ internal sealed class VersionStore : IDisposable
     private readonly WriteBatch _rows;
     private readonly HeldVersions _held;
     private readonly Runs _runs;
+    private readonly WorkerRuns _workerRuns;
     private readonly int _shortcutKeys;
     private readonly ByteWriter _key = new();
 
@@ -37,6 +38,7 @@ internal sealed class VersionStore : IDisposable
         (_shard, _rows, _cacheBytes, _shortcutKeys) = (shard, shard.Rows, cacheBytes, shortcutKeys);
         _held = new HeldVersions(_rows);
         _runs = new Runs(shard.Store, shard.Group, cacheBytes);
+        _workerRuns = new WorkerRuns(shard.Store, shard.Group, cacheBytes);
         Quotas = new QuotaMeter(shard, this);
         DropCaches();
         shard.Writing += Rest;
@@ -55,7 +57,8 @@ internal sealed class VersionStore : IDisposable
 
     public KeyScan Scan { get; private set; }
 
-    public long CachedBytes => _newest.Bytes + _filter.Bytes + _runs.Bytes + AgeIndexes.Bytes + Blocks.Bytes + _folders.Bytes;
+    public long CachedBytes =>
+        _newest.Bytes + _filter.Bytes + _runs.Bytes + _workerRuns.Bytes + AgeIndexes.Bytes + Blocks.Bytes + _folders.Bytes;
 
     /// <summary>Set only during a read, and only while memory is short. An entry must never be applied with it.</summary>
     public ValueGauge? Gauge { get; set; }
@@ -91,6 +94,7 @@ internal sealed class VersionStore : IDisposable
         _newest.Resize(cacheBytes);
         _filter.FitToCache();
         _runs.Resize(cacheBytes);
+        _workerRuns.Resize(cacheBytes);
         AgeIndexes.Resize(cacheBytes);
         Blocks.Resize(cacheBytes);
         _folders.Resize(cacheBytes);
@@ -240,6 +244,15 @@ internal sealed class VersionStore : IDisposable
             && scan.Start.Span.SequenceCompareTo(empty.Start) >= 0)
             scan = scan with { Start = empty.End };
         if (!new EtcdRange(scan.Start, scan.End).IsEmpty) plan.Add(new RangeLoad(scan, maxKeys, counted));
+    }
+
+    /// <summary>Prepares a scan for a worker. Returns null if the range is known to have no keys.</summary>
+    public PinnedScan? Pin(ChunkScan scan)
+    {
+        EtcdRange range = new(scan.Asked.Start, scan.Asked.End);
+        if (_folders.Excludes(range)) return null;
+        EmptyRanges empty = _emptyRanges.CopyOf(scan.Asked.Start.Span, scan.Asked.End.Span);
+        return new PinnedScan(scan, _shard.Store, _shard.Meta.Epoch.Version, empty, _workerRuns);
     }
 
     /// <summary>The value of a version that was just found; valid until the next write or read.</summary>
