@@ -122,9 +122,10 @@ public static partial class Explanations
             + $"{Size(board.Settings.MaxShardBytes)} of live data";
         string load = $"after {Time(board.View.Pace.HotMillis)} at {board.Settings.SplitLoad} requests/s";
         if (!board.View.State.HasOneShard) return $"{limits}, or {load}.";
-        bool balances = board.Settings.Balance && board.View.State.HasLargeShards();
-        string size = balances ? $", or above {Size(Splits.LeastBytesForBalance(board.Settings))}" : "";
-        return $"{limits}. With more nodes than replicas, it also splits {load}{size}.";
+        string manyNodes = $"{limits}. With {Splits.NodesForHalves(board)} nodes or more, it also splits {load}";
+        if (!board.Settings.Balance || !board.View.State.HasLargeShards()) return $"{manyNodes}.";
+        return $"{manyNodes}, or above {Size(Splits.LeastBytesForBalance(board.Settings))}. That size also counts with fewer nodes, "
+            + $"if one of its nodes can spare less than {Splits.SpareCopies} times the shard, and another can take a half.";
     }
 
     private static List<string> Balancing(Board board, BoardShard shard)

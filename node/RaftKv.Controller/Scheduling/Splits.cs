@@ -9,6 +9,9 @@ internal static class Splits
     /// <summary>Moves alone can even out a node that has more replicas than this. It also bounds the splits for the balance.</summary>
     private const int FewReplicas = 4;
 
+    /// <summary>An only shard may split for the balance on a node whose spare space is less than this many times the shard.</summary>
+    public const int SpareCopies = 4;
+
     /// <summary>A node lacks its share if it holds less than this fraction of another node's bytes.</summary>
     private const double LeastShare = 0.75;
 
@@ -40,6 +43,7 @@ internal static class Splits
             where node is { Replicas: <= FewReplicas, HasSettledBytes: true }
             from shard in node.Shards
             where shard.Bytes > leastBytes && shard.Record.CanCutAt(shard.Record.MiddleCut()) && Obstacle(board, shard) is null
+            where !state.HasOneShard || CanPartHalves(board) || !node.HasRoomFor(SpareCopies * shard.Bytes)
             where board.Takers.Any(other => NeedsHalf(shard, node, other))
             select shard;
 
@@ -49,6 +53,13 @@ internal static class Splits
 
     public static long LeastBytesForBalance(ClusterSettings settings) =>
         Math.Max(ClusterSettings.InitialShardBytes, settings.MaxShardBytes / 10);
+
+    /// <summary>A number of replicas that nobody has chosen is about to become three. A second node is then only a replacement.</summary>
+    public static int NodesForHalves(Board board)
+    {
+        bool isChosen = ReplicaChoice.OriginOf(board.View.State, ReplicaOrigin.Unknown) == ReplicaOrigin.Chosen;
+        return 2 * Math.Max(board.Settings.Replicas, isChosen ? 1 : ClusterSettings.DefaultReplicas);
+    }
 
     /// <summary>Returns a voter that has reported too little free space for the shard's split, or null.</summary>
     public static NodeStatus? TooFullFor(ClusterView view, ShardStatus shard) =>
@@ -64,8 +75,8 @@ internal static class Splits
         ulong middle = shard.Status.Report!.MiddleHash;
         if (IsLarge(board, shard) && shard.Record.CanCutAt(middle)) return new Cut(middle, OperationReason.Size);
         if (!IsHot(board, shard)) return No("nearly all of its bytes have one hash");
-        if (board.View.State.HasOneShard && !HasUnusedNode(board, shard))
-            return No("it is busy, but no node that could take a half is without a replica");
+        if (board.View.State.HasOneShard && !CanPartHalves(board))
+            return No($"it is busy, but with fewer than {NodesForHalves(board)} nodes, one of them would hold both halves");
         if (LoadCut.Of(shard.Status) is not { } cut) return No("its load is that of one key, or none of its keys was sampled");
         if (!CanShareLoad(board, shard)) return No("no other node has room to lead one half");
         return new Cut(cut.At, cut.IsolatesHotKey ? OperationReason.HotKey : OperationReason.Load);
@@ -109,16 +120,15 @@ internal static class Splits
     }
 
     /// <summary>
-    /// The first split cannot be undone, and makes every write dearer. A minute's load justifies it only if it adds a node.
+    /// The first split cannot be undone, and makes every write dearer. A node that holds both halves still applies every write, so unless
+    /// space demands the split, it waits for enough nodes to part them.
     /// </summary>
-    private static bool HasUnusedNode(Board board, BoardShard only)
+    private static bool CanPartHalves(Board board)
     {
 #if MUTANTS
         if (Mutants.On(Mutant.OnlyShardSplitsByLoadOnFullCluster)) return true;
 #endif
-
-        // A node that has just joined, or that replaces a leaving one, may be about to get a replica of the whole shard.
-        return board.Takers.Length > board.Settings.Replicas && board.Takers.Any(node => !only.Record.IsOn(node.Id));
+        return board.Takers.Length >= NodesForHalves(board);
     }
 
     private static bool NeedsHalf(BoardShard shard, BoardNode from, BoardNode to) =>

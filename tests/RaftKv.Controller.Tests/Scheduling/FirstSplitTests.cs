@@ -9,8 +9,9 @@ public sealed class FirstSplitTests
 
     [Theory]
     [InlineData("a b c", Large, OperationReason.Size)]
-    [InlineData("a b c d", Hot, OperationReason.Load)]
-    [InlineData("a b c d e", "shard 1 size 1100", OperationReason.Balance)]
+    [InlineData("a b c d e f", Hot, OperationReason.Load)]
+    [InlineData("a b c d e f", "shard 1 size 1100", OperationReason.Balance)]
+    [InlineData("a b c d e", "shard 1 size 1100; room c 4000", OperationReason.Balance)]
     public void It_splits_by_size_by_load_and_for_new_nodes_into_shards_of_one_sequence(string nodes, string cause, OperationReason reason)
     {
         Script script = Run(nodes, $"{Auto}; {cause}");
@@ -28,14 +29,30 @@ public sealed class FirstSplitTests
 
     [Theory]
     [InlineData("a b c", "")]
-    [InlineData("a b c d", "silence d;")]
-    public void Load_does_not_split_it_unless_a_node_could_take_a_half(string nodes, string setup) =>
-        AssertStaysWhole(nodes, $"{Auto}; {setup} {Hot}", "It is not split: it is busy, but no node");
+    [InlineData("a b c d", "")]
+    [InlineData("a b c d e", "")]
+    [InlineData("a b c d e f", "silence f;")]
+    public void Load_does_not_split_it_while_a_node_would_hold_both_halves(string nodes, string setup) =>
+        AssertStaysWhole(nodes, $"{Auto}; {setup} {Hot}", "It is not split: it is busy, but with fewer than 6 nodes");
 
-    [Fact]
-    public void Three_nodes_do_not_split_it_for_the_balance() => AssertStaysWhole(
-        "a b c", $"{Auto}; shard 1 size 5000",
-        "above 10 GiB of live data. With more nodes than replicas, it also splits after 60 s at 20000 requests/s, or above 1 GiB.");
+    [Theory]
+    [InlineData("a b c")]
+    [InlineData("a b c d e")]
+    public void Few_nodes_with_free_space_do_not_split_it_for_the_balance(string nodes) => AssertStaysWhole(
+        nodes, $"{Auto}; shard 1 size 5000",
+        "above 10 GiB of live data. With 6 nodes or more, it also splits after 60 s at 20000 requests/s, or above 1 GiB. That size also");
+
+    [Theory]
+    [InlineData("", false)]
+    [InlineData("ask set Replicas 1;", true)]
+    public void A_single_replica_counts_as_three_unless_somebody_has_chosen_it(string choice, bool splits)
+    {
+        Script script = new($"nodes a b; shards a a; release 1.6; {Auto}");
+        ClusterState state = script.Cluster.State;
+        script.Cluster.State = state with { Settings = state.Settings with { Replicas = 1, HasDefaultReplicas = true } };
+        script.Run($"{choice} {Hot}; rounds 200");
+        Assert.Equal(splits, Splits(script).Length > 0);
+    }
 
     [Fact]
     public void It_waits_for_the_space_of_a_second_copy() =>

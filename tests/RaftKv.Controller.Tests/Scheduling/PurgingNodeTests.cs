@@ -24,11 +24,11 @@ public sealed class PurgingNodeTests
     }
 
     [Theory]
-    [InlineData("shards abc abc abc; shard 1 size 1100; shard 2 size 1100", "move")]
-    [InlineData("shards abc abc; shard 1 size 1100", "split")]
-    public void The_balance_waits_until_a_shard_has_deleted_its_other_half(string shards, string operation)
+    [InlineData("nodes a b c d; shards abc abc abc; shard 1 size 1100; shard 2 size 1100", "move")]
+    [InlineData("nodes a b c d e f; shards abcde abc; shard 1 size 1100", "split")]
+    public void The_balance_waits_until_a_shard_has_deleted_its_other_half(string cluster, string operation)
     {
-        Script script = Purging($"nodes a b c d; {shards}; release 1.6; ask set MaxShardBytes 10737418240; ask set FirstSplit 1");
+        Script script = Purging($"{cluster}; release 1.6; ask set MaxShardBytes 10737418240; ask set FirstSplit 1");
         script.Run("rounds 200");
         Assert.DoesNotContain(script.Cluster.State.Operations, IsBalancing);
         foreach (ModelShard shard in script.Cluster.Shards.Values) shard.IsPurging = false;
