@@ -13,9 +13,6 @@ internal enum Layout : byte
     NoSequencer,
     BetterSeat,
     UnfitSequencer,
-
-    /// <summary>Neither the sequencer's node nor its zone votes in every shard.</summary>
-    MissingReplicas,
     SpreadByLoad,
 
     /// <summary>There is pressure, but it has not lasted long enough to spread the leaders.</summary>
@@ -24,8 +21,8 @@ internal enum Layout : byte
 }
 
 /// <summary>
-/// Keeps all leaders on the sequencer's node, where they get revisions without a round trip. If that node lacks a shard, its zone takes
-/// its place. Where that too is impossible, or the load is too high, the leaders are left to <see cref="Leaders.PlanBalance"/>.
+/// Lets the sequencer's node lead the shards that it holds, because they then get revisions without a round trip. If that node lacks a
+/// shard and its zone holds them all, the zone takes its place. Other leaders are balanced, and all are while the load is too high.
 /// docs/internals/controller.md has the rules.
 /// </summary>
 internal static class Gathering
@@ -37,7 +34,7 @@ internal static class Gathering
             case Layout.Gathered:
                 Gather(board);
                 Leaders.PlanPriority(board, static shard => !shard.Status.IsPinned);
-                if (board.GatheringZone is not null) Leaders.PlanLoadAndCount(board, (shard, to) => MayBalance(board, shard, to));
+                Leaders.PlanLoadAndCount(board, (shard, to) => MayBalance(board, shard, to));
                 break;
             case Layout.OneShard:
                 Seat.TryMove(board, board.Shards[^1]);
@@ -62,8 +59,6 @@ internal static class Gathering
         if (controller.Leader is not { } sequencer) return Layout.NoSequencer;
         if (Seat.BetterVoter(controller) is not null) return Layout.BetterSeat;
         if (Leaders.Unfitness(controller, sequencer) is not null) return Layout.UnfitSequencer;
-        if (board.GatheringZone is null && !Array.TrueForAll(board.Shards, shard => shard.VotesOn(sequencer)))
-            return Layout.MissingReplicas;
         if (board.View.Spread is not null) return Layout.SpreadByLoad;
         return LeaderPressure.Of(board.View) == Pressure.None ? Layout.Gathered : Layout.UnderPressure;
     }

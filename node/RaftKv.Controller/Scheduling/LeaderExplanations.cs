@@ -1,4 +1,3 @@
-using RaftKv.MultiRaft;
 using static RaftKv.Controller.Phrases;
 
 namespace RaftKv.Controller;
@@ -26,9 +25,6 @@ internal static class LeaderExplanations
             Layout.UnfitSequencer when zone is not null =>
                 [$"{notGathered}, because node {sequencer!.Name} should not lead: {Leaders.Unfitness(controller, sequencer)}."],
             Layout.UnfitSequencer => [$"{notGathered}, because {Leaders.Unfitness(controller, sequencer!)}."],
-            Layout.MissingReplicas when view.State.Version >= Feature.Growth.Version =>
-                [$"{notGathered}, because that node is not a voter of every shard. They would gather in its --zone if that held them all."],
-            Layout.MissingReplicas => [$"{notGathered}, because that node is not a voter of every shard."],
             Layout.UnderPressure =>
             [
                 $"{notGathered} now, because of {Words(LeaderPressure.Of(view), zone)}. "
