@@ -23,7 +23,7 @@ help: ## List the targets
 		/^## / { printf "%-14s %s\n", "", substr($$0, 4) }' $(MAKEFILE_LIST)
 
 up: ## Build and run three nodes in the foreground
-## At the first start, SHARDS=8 sets the shard count (default 1) and SECURE=1 enables TLS and users
+## At the first start, SHARDS=8 sets the shard count and SECURE=1 enables TLS and users
 	@tests/deps.sh run
 	@build/build.sh programs
 	@exec bin/shardctl playground $(if $(SHARDS),--shards $(SHARDS)) $(if $(filter-out 0,$(SECURE)),--secure)

@@ -7,7 +7,7 @@
 #
 # You can set these variables in the environment, or as NAME=VALUE lines in a file .env beside this one:
 #
-#   SHARDS                      the number of shards of a new cluster; the default is 1
+#   SHARDS                      the number of shards of a new cluster; the default is auto
 #   N1_PORT, N2_PORT, N3_PORT   the nodes' ports on this machine
 #   ALLOW_HOST                  further names by which you reach the nodes, besides addresses, localhost and n1 to n3
 #   BUILD_IMAGE, RUNTIME_IMAGE  the base images; deploy/image/source.Containerfile says what they need
@@ -20,7 +20,7 @@ x-raftkv: &raftkv
 
 x-cluster: &cluster
   RAFTKV_INITIAL_CLUSTER: n1=n1:2380,n2=n2:2380,n3=n3:2380
-  RAFTKV_INITIAL_SHARDS: ${SHARDS:-1}
+  RAFTKV_INITIAL_SHARDS: ${SHARDS:-auto}
   RAFTKV_ALLOW_HOST: ${ALLOW_HOST:-localhost} # This keeps web pages from reaching the nodes by DNS rebinding.
   SHARDCTL_ENDPOINTS: &endpoints n1:2379,n2:2379,n3:2379 # This is for "docker compose exec n1 shardctl".
 

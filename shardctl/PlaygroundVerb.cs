@@ -17,7 +17,12 @@ internal static class PlaygroundVerb
         HelpName = "N",
     };
     private static readonly Option<int> s_shards =
-        new("--shards") { CustomParser = GlobalOptions.WholeNumber, Description = "Number of shards. [default: 1]", HelpName = "N" };
+        new("--shards")
+        {
+            CustomParser = GlobalOptions.WholeNumber,
+            Description = "Number of shards. [default: 1, which splits by itself; 8 with more than 5 nodes]",
+            HelpName = "N",
+        };
     private static readonly Option<int> s_replicas = new("--replicas")
     {
         CustomParser = GlobalOptions.WholeNumber,

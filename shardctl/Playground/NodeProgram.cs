@@ -28,7 +28,7 @@ internal sealed class NodeProgram(string path, PlaygroundSettings settings, IRea
     private string[] Initial() =>
     [
         "--initial-cluster", string.Join(',', nodes.Select(node => $"{node.Name}={node.AdvertisedPeer}")),
-        "--initial-shards", $"{settings.Shards}",
+        .. settings.AutomaticShards ? [] : (string[])["--initial-shards", $"{settings.Shards}"],
         .. settings is { Nodes: 1, KeepsOneReplica: false } ? [] : (string[])["--replicas", $"{settings.Replicas}"],
     ];
 }

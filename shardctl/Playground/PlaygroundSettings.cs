@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using RaftKv.CommandLine.Native;
 using RaftKv.Contracts;
+using RaftKv.Controller;
 
 namespace RaftKv.Shardctl.Playground;
 
@@ -21,8 +22,11 @@ internal sealed record PlaygroundSettings(
     public const int MaxShards = 4096;
     public const int DefaultClientPort = 2379;
     private const int DefaultNodes = 3;
-    private const int DefaultShards = 1;
     private const int DefaultReplicas = 3;
+
+    /// <summary>Whether nobody has chosen <see cref="Shards"/>, so that an only shard may split by itself.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool AutomaticShards { get; init; }
 
     /// <summary>Its keys come from a source, and the playground must not write to them.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
@@ -48,11 +52,12 @@ internal sealed record PlaygroundSettings(
         int nodes = request.Nodes ?? found?.Nodes ?? DefaultNodes;
         PlaygroundSettings settings = new(
             nodes,
-            request.Shards ?? found?.Shards ?? DefaultShards,
+            request.Shards ?? found?.Shards ?? FirstSplits.InitialShardsFor(nodes),
             request.Replicas ?? found?.Replicas ?? Math.Min(DefaultReplicas, nodes),
             request.ClientPort ?? found?.ClientPort ?? DefaultClientPort,
             request.Secure || found is { Secure: true })
         {
+            AutomaticShards = found?.AutomaticShards ?? request.Shards is null,
             Restored = found is { Restored: true },
             KeepsOneReplica = found?.KeepsOneReplica ?? (nodes == 1 && request.Replicas is not null),
             MaxValueBytes = found?.MaxValueBytes,

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using RaftKv.Contracts;
+using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.Shardctl.JsonLines;
 using RaftKv.Shardctl.Native;
@@ -9,9 +10,6 @@ namespace RaftKv.Shardctl.Restore;
 /// <summary>Opens an export as the SOURCE of a restore, by the rules of <c>import</c>. Throws <see cref="CommandException"/>.</summary>
 internal static class ExportSources
 {
-    /// <summary>A cluster that bootstraps has as many by default.</summary>
-    private const int DefaultShards = 8;
-
     private static readonly Option<bool> s_withoutLeases =
         new("--without-leases") { Description = "Restore an export's leased keys as permanent keys, instead of skipping them." };
 
@@ -68,7 +66,7 @@ internal static class ExportSources
         string description = $"an export of {keys}, {StatusVerb.Size(pin.Bytes)}";
         return new OpenedSource(name, description, new SourcePin(Export: pin), new ExportSource(file, pin), pin.Bytes, file)
         {
-            Shards = DefaultShards,
+            Shards = pin.Bytes > ClusterSettings.DefaultShardBytes ? FirstSplits.SeveralShards : null,
         };
     }
 

@@ -29,7 +29,7 @@ internal sealed class RestorePlanner(Screen screen, OpenedSource source, DateTim
 
     public async Task<RestorePlan> PlanAsync(RestoreRequest request)
     {
-        int shards = request.Shards ?? source.Shards;
+        int shards = request.Shards ?? source.Shards ?? FirstSplits.InitialShardsFor(request.Nodes.Count);
         int replicas = request.Replicas ?? NewCluster.DefaultReplicasFor(source.Data.Cluster.Settings, request.Nodes.Count);
         if (RestorePlan.FaultOf(request.Nodes, shards, replicas) is { } fault) throw new CommandException(ExitCode.Usage, fault);
         if (request.ContinueAt is { } last) CheckContinuation(last, ShardMap.Initial([.. request.Nodes.Select(static node => node.Name)], shards, replicas));

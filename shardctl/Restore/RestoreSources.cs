@@ -21,8 +21,8 @@ internal sealed record SourcePin(EtcdPin? Etcd = null, BackupPin? Backup = null,
 /// <param name="Bytes">About those of the keys and values of all its versions.</param>
 internal sealed record OpenedSource(string Name, string Description, SourcePin Pin, IRestoreSource Data, long Bytes, IDisposable Files) : IDisposable
 {
-    /// <summary>How many its cluster had.</summary>
-    public int Shards { get; init; } = 1;
+    /// <summary>How many shards its cluster had. Null leaves the number to the size of the new cluster.</summary>
+    public int? Shards { get; init; } = 1;
 
     /// <summary>The highest revision that its cluster is known to have used. A backup may go on after the chosen point.</summary>
     public ulong Reached { get; init; } = Data.Revision;

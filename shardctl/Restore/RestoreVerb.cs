@@ -21,7 +21,7 @@ internal static class RestoreVerb
     };
 
     private static readonly Option<int?> s_shards =
-        Count("--shards", "Number of shards, from 1 to 4096. [default: same as the source; 1 for etcd, 8 for an export]");
+        Count("--shards", "Number of shards, from 1 to 4096. [default: same as the source; 1 for etcd; as in a new cluster for an export]");
     private static readonly Option<int?> s_replicas =
         Count("--replicas", "Number of replicas per shard. [default: the source's choice, or 3; capped at the number of nodes]");
     private static readonly Option<ulong?> s_continueAt = Revision(

@@ -1702,6 +1702,9 @@ public enum Mutant
 
     /// <summary>A worker's chunk is answered although the shard has split or merged since the pin.</summary>
     PinnedScanOutlivesSplit,
+
+    /// <summary>A node that does not wait for the other initial members chooses another number of shards than release 1.6.</summary>
+    DefaultShardsChangeUnchecked,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

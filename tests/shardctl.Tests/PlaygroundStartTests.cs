@@ -49,6 +49,19 @@ public sealed class PlaygroundStartTests : IDisposable
         Shardctl.Complained(await PlaygroundAsync(), ExitCode.Usage, $"n2 already running in {Data}; stop with: kill 4711");
     }
 
+    [Theory]
+    [InlineData(3, null, 1, true)]
+    [InlineData(6, null, 8, true)]
+    [InlineData(3, 1, 1, false)]
+    public void Only_a_number_of_shards_that_nobody_chose_is_left_to_the_nodes(int nodes, int? chosen, int shards, bool isAutomatic)
+    {
+        PlaygroundSettings.Resolve(new PlaygroundRequest(nodes, chosen, null, null), Data, Data).Save(Data);
+        PlaygroundSettings resumed = PlaygroundSettings.Resolve(new PlaygroundRequest(null, null, null, null), Data, Data);
+        PlaygroundNode[] all = PlaygroundNode.All(resumed, Data);
+        string command = new NodeProgram("node", resumed, all).CommandLine(all[0]);
+        Assert.Equal((shards, !isAutomatic), (resumed.Shards, command.Contains("--initial-shards", StringComparison.Ordinal)));
+    }
+
     [Fact]
     public async Task Another_playground_in_the_directory_is_refused()
     {

@@ -21,7 +21,7 @@ holdUpgrade: false
 # cannot detect a scale-down. Set it only after the first installation: every upgrade then requires a responsive cluster.
 alwaysDrain: false
 
-# Node options by name, such as "initial-shards: auto" or "log-format: json". See docs/reference/options.md.
+# Node options by name, such as "initial-shards: 16" or "log-format: json". See docs/reference/options.md.
 options: {}
 # Additional environment variables for the nodes, in the form of a container's "env".
 extraEnv: []

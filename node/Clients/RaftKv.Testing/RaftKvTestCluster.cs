@@ -40,8 +40,9 @@ public sealed class RaftKvTestCluster : IAsyncDisposable
     public RaftKvClient Client { get; }
 
     /// <inheritdoc cref="StartAsync(RaftKvTestClusterOptions, CancellationToken)"/>
+    /// <remarks>On up to five nodes, a single shard may split by itself, as in production.</remarks>
     public static Task<RaftKvTestCluster> StartAsync(int nodes = 1, int shards = 1, CancellationToken cancellation = default) =>
-        StartAsync(new RaftKvTestClusterOptions { Nodes = nodes, Shards = shards }, cancellation);
+        StartAsync(new RaftKvTestClusterOptions { Nodes = nodes, Shards = shards == 1 && nodes <= 5 ? 0 : shards }, cancellation);
 
     /// <summary>Starts a new, empty cluster, and waits until all of its nodes are ready.</summary>
     /// <exception cref="PlatformNotSupportedException">Nodes cannot run on this system, and no container engine has the image.</exception>

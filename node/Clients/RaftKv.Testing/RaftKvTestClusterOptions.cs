@@ -8,8 +8,11 @@ public sealed record RaftKvTestClusterOptions
     /// <summary>The number of nodes, from 1 (the default) to 15. A cluster needs three nodes to survive the loss of one.</summary>
     public int Nodes { get; init; } = 1;
 
-    /// <summary>The number of shards, from 1 (the default) to 4,096. Each shard has up to three replicas.</summary>
-    public int Shards { get; init; } = 1;
+    /// <summary>
+    /// The number of shards, up to 4,096. Each has up to three replicas. With 0, the default, the cluster begins as one in production does:
+    /// with one shard, or with eight if it has more than five nodes.
+    /// </summary>
+    public int Shards { get; init; }
 
     /// <summary>
     /// Further arguments for every node, such as <c>["--max-value-bytes", "4MiB"]</c>. The cluster itself sets the names, data directories,
@@ -40,7 +43,7 @@ public sealed record RaftKvTestClusterOptions
     internal void Validate()
     {
         Require(Nodes is >= 1 and <= MaxNodes, nameof(Nodes), Nodes, $"from 1 to {MaxNodes}");
-        Require(Shards is >= 1 and <= MaxShards, nameof(Shards), Shards, $"from 1 to {MaxShards}");
+        Require(Shards is >= 0 and <= MaxShards, nameof(Shards), Shards, $"from 0 to {MaxShards}");
         Require(Timeout.TotalSeconds is > 0 and <= MaxTimeoutSeconds, nameof(Timeout), Timeout, $"above 0 and up to {MaxTimeoutSeconds} s");
         Require(!UseContainer || NodeProgram is null, nameof(NodeProgram), NodeProgram, $"null if {nameof(UseContainer)} is set");
 

@@ -23,7 +23,7 @@ internal static class FounderMeeting
         // Founders that start together must not wait for each other. They get no answer, because this disk's ID is not durable yet.
         await using InterimServer server = Serve(ports, static () => null);
         FounderReply[] replies = await AskAsync(ports, others, s_checkTimeout);
-        if (replies.Select(new Founding(options.Name, own).ObjectionOf).OfType<string>().FirstOrDefault() is { } objection)
+        if (replies.Select(new Founding(options.Name, own).ObjectionWithoutWaiting).OfType<string>().FirstOrDefault() is { } objection)
             throw Refusal(options, objection);
     }
 

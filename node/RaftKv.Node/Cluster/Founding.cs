@@ -137,6 +137,13 @@ internal sealed class Founding(string name, FounderState own, bool isFounder = t
                 + $"Either the initial members differ in their token or --initial-cluster, or {Cause}";
     }
 
+    /// <summary>Like <see cref="ObjectionOf"/>, for a node that does not wait. A cluster with another first map would refuse it.</summary>
+    public string? ObjectionWithoutWaiting(FounderReply reply) =>
+        ObjectionOf(reply) ?? (reply.State is { IsEmpty: false } state && state.MapDigest != own.MapDigest ? OtherMap(reply) : null);
+
+    private static string OtherMap(FounderReply reply) =>
+        $"{reply.Member.Name} at {reply.Member.Address} has another release, --initial-shards, --replicas, --revisions or --lease-reads";
+
     private ulong? OwnDiskBy(FounderReply reply) => reply.State!.Disks.TryGetValue(name, out ulong disk) ? disk : null;
 
     /// <summary>Null if the founder is empty, and would found the same cluster.</summary>
@@ -151,7 +158,7 @@ internal sealed class Founding(string name, FounderState own, bool isFounder = t
                 + "or, if it has never run, with --wait-for-founders false";
         }
 
-        if (state.MapDigest != own.MapDigest) return $"{who} has another release, --initial-shards, --replicas, --revisions or --lease-reads";
+        if (state.MapDigest != own.MapDigest) return OtherMap(reply);
         return state.Disks.ContainsKey(reply.Member.Name) ? null : $"{reply.Member.Address} is not the address of {reply.Member.Name}";
     }
 }

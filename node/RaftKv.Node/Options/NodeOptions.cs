@@ -25,9 +25,6 @@ internal sealed record NodeOptions
 {
     public const int MaxInitialShards = 4_096;
 
-    /// <summary>One shard uses only as many nodes as it has replicas, so a larger cluster would leave most of them idle.</summary>
-    public const int MaxMembersOfOneShard = 5;
-
     public required string Name { get; init; }
 
     /// <summary>The options as they were typed, by name. Some are secrets.</summary>
@@ -123,13 +120,12 @@ internal sealed record NodeOptions
     /// <summary>Empty: the node is a zone of its own.</summary>
     public string Zone { get; init; } = "";
 
-    /// <summary>See <see cref="ShardsFor"/> for the number that a bootstrap uses.</summary>
-    public int InitialShards { get; init; } = 8;
+    /// <summary>Null stands for <c>auto</c>.</summary>
+    public int? InitialShards { get; init; }
 
-    /// <summary>Whether <c>--initial-shards</c> is <c>auto</c>.</summary>
-    public bool IsFirstSplitAutomatic { get; init; }
+    public bool IsFirstSplitAutomatic => InitialShards is null;
 
-    public int ShardsFor(int initialMembers) => IsFirstSplitAutomatic && initialMembers <= MaxMembersOfOneShard ? 1 : InitialShards;
+    public int ShardsFor(int initialMembers) => InitialShards ?? Controller.FirstSplits.InitialShardsFor(initialMembers);
 
     /// <summary>Null: three, or the number of nodes if there are fewer.</summary>
     public int? Replicas { get; init; }

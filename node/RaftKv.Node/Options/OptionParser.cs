@@ -95,7 +95,7 @@ internal static class OptionParser
             HasSlidingTokens = read.IsTrue(OptionTable.SlidingTokens),
             AdvertisePeer = CheckAdvertisePeer(read, name),
             InitialCluster = CheckCluster(read),
-            WaitForFounders = read.Text(OptionTable.WaitForFounders) is null || read.IsTrue(OptionTable.WaitForFounders),
+            WaitForFounders = WaitsForFounders(read),
             Join = CheckJoin(read),
             MayFound = CheckSwitch(read, OptionTable.MayFound, OptionTable.InitialCluster, OptionTable.Join),
             ClusterId = CheckClusterId(read),
@@ -104,8 +104,7 @@ internal static class OptionParser
             GivesStaleSnapshots = read.IsTrue(OptionTable.StaleSnapshots),
             StopDelay = TimeSpan.FromMilliseconds(read.Number(OptionTable.StopDelay) ?? 0),
             Zone = CheckZone(read),
-            InitialShards = CheckInitialShards(read) ?? defaults.InitialShards,
-            IsFirstSplitAutomatic = read.Text(OptionTable.InitialShards)?.Trim() == "auto",
+            InitialShards = CheckInitialShards(read),
             Revisions = CheckRevisions(read),
             ReplicatesEverywhere = read.Text(OptionTable.Replicas) == "all",
             HistoryMillis = CheckHistory(read, OptionTable.History),
@@ -147,9 +146,28 @@ internal static class OptionParser
         return options with { Replicas = (int?)read.Number(OptionTable.Replicas, 1, founders?.Count ?? int.MaxValue) };
     }
 
-    private static int? CheckInitialShards(OptionReader read) => read.Text(OptionTable.InitialShards)?.Trim() == "auto"
-        ? null
-        : (int?)read.Number(OptionTable.InitialShards, 1, NodeOptions.MaxInitialShards);
+    private static bool WaitsForFounders(OptionReader read) =>
+        read.Text(OptionTable.WaitForFounders) is null || read.IsTrue(OptionTable.WaitForFounders);
+
+    private static int? CheckInitialShards(OptionReader read) => read.Text(OptionTable.InitialShards)?.Trim() switch
+    {
+        null => DefaultInitialShards(read),
+        "auto" => null,
+        _ => (int?)read.Number(OptionTable.InitialShards, 1, NodeOptions.MaxInitialShards),
+    };
+
+    /// <summary>
+    /// An only shard with its own revisions could never split by itself. A node that does not wait for the other initial members cannot
+    /// compare its first map with theirs. It must choose as release 1.6 does, or the same options could bootstrap two clusters.
+    /// </summary>
+    private static int? DefaultInitialShards(OptionReader read)
+    {
+        bool comparesMaps = WaitsForFounders(read);
+#if MUTANTS
+        comparesMaps |= Raft.Mutants.On(Raft.Mutant.DefaultShardsChangeUnchecked);
+#endif
+        return comparesMaps && CheckRevisions(read) == RevisionScope.Cluster ? null : Controller.FirstSplits.SeveralShards;
+    }
 
     private static Limits ReadLimits(OptionReader read) => Limits.Default with
     {

@@ -182,9 +182,10 @@ internal static class OptionTable
         "zone", "NAME", "a zone of its own", "the same characters as --name",
         "The node's failure domain, such as a rack. The replicas of a shard are spread across zones.");
     public static readonly OptionName InitialShards = new(
-        "initial-shards", "N|auto", "8", $"1 to {NodeOptions.MaxInitialShards}, or auto",
-        $"The number of shards in a new cluster. With auto, up to {NodeOptions.MaxMembersOfOneShard} initial members begin with one shard, "
-        + "which splits by itself, and more begin with the default. Used only at bootstrap.");
+        "initial-shards", "N|auto", "auto", $"1 to {NodeOptions.MaxInitialShards}, or auto",
+        $"The number of shards in a new cluster. With auto, up to {Controller.FirstSplits.MaxMembersOfOneShard} initial members begin with "
+        + $"one shard, which splits by itself, and more begin with {Controller.FirstSplits.SeveralShards}. That number is also the default "
+        + "with --revisions shard or --wait-for-founders false. Used only at bootstrap.");
     public static readonly OptionName Replicas = new(
         "replicas", "N", "3, or the number of nodes if there are fewer", "1 to the number of nodes, or all",
         "The number of replicas per shard. A number is used only at bootstrap. Without one, a smaller cluster gets 3 with its third node. "

@@ -7,13 +7,14 @@ namespace RaftKv.Node.Tests.Cluster;
 public sealed class AutomaticFirstSplitTests
 {
     [Theory]
+    [InlineData(null, "8", "auto")]
     [InlineData("auto", "8", "auto")]
     [InlineData("1", "auto", "manual")]
-    public async Task Only_the_first_start_decides(string first, string later, string setting)
+    public async Task Only_the_first_start_decides(string? first, string later, string setting)
     {
         await using TestCluster cluster = TestCluster.Make(nodes: 1);
         NodeUnderTest node = cluster.Nodes[0];
-        foreach (string shards in (string[])[first, later])
+        foreach (string? shards in (string?[])[first, later])
         {
             Start(node, shards);
             await node.WaitReadyAsync();
@@ -55,14 +56,15 @@ public sealed class AutomaticFirstSplitTests
         await load.CheckAsync(cluster.Nodes);
     }
 
-    private static string[] ArgumentsOf(NodeUnderTest node, string shards)
+    private static string[] ArgumentsOf(NodeUnderTest node, string? shards)
     {
         string[] arguments = node.Arguments;
-        arguments[Array.IndexOf(arguments, "--initial-shards") + 1] = shards;
-        return arguments;
+        int option = Array.IndexOf(arguments, "--initial-shards");
+        string[] others = [.. arguments[..option], .. arguments[(option + 2)..]];
+        return shards is null ? others : [.. others, "--initial-shards", shards];
     }
 
-    private static void Start(NodeUnderTest node, string shards) => node.Start(arguments: ArgumentsOf(node, shards));
+    private static void Start(NodeUnderTest node, string? shards) => node.Start(arguments: ArgumentsOf(node, shards));
 
     private static async Task<int> DataShardsAsync(NodeUnderTest node) =>
         await node.AskAsync("GET /v1/admin/shards") is { Status: 200, Json: JsonElement list }

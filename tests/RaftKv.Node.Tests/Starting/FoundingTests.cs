@@ -52,6 +52,14 @@ public sealed class FoundingTests
         Assert.IsType<FoundingStep.Refuse>(Round(Running(s_disks), Running(new() { ["n1"] = 99 })));
 
     [Fact]
+    public void A_node_that_does_not_wait_refuses_to_bootstrap_beside_a_cluster_with_another_map()
+    {
+        Assert.Null(_founding.ObjectionWithoutWaiting(Reply("n2", Running([]))));
+        string? objection = _founding.ObjectionWithoutWaiting(Reply("n2", Running([]) with { MapDigest = 1 }));
+        Assert.Contains("--initial-shards", objection, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_member_objects_only_if_it_has_data_and_does_not_expect_this_disk()
     {
         FounderState?[] harmless = [null, Empty("n2", 12), Empty("n2", 12) with { ClusterId = 1 }, Running([]), Running(s_disks)];

@@ -23,7 +23,7 @@ public sealed class OptionTests : IDisposable
     {
         NodeOptions options = Parse(s_least)!;
         Assert.Equal(("n1", Path.GetFullPath("d"), "127.0.0.1:2379", "127.0.0.1:2380"), (options.Name, options.DataDirectory, options.ListenClient.ToString(), options.ListenPeer.ToString()));
-        Assert.Equal((8, null, 50, 100, 500), (options.InitialShards, options.Replicas, options.TickMillis, options.HeartbeatMillis, options.ElectionTimeoutMillis));
+        Assert.Equal((null, null, 50, 100, 500), (options.InitialShards, options.Replicas, options.TickMillis, options.HeartbeatMillis, options.ElectionTimeoutMillis));
         Assert.Equal((100_000, 64 * 1024 * 1024, 10_000), (options.SnapshotEntries, options.SnapshotBytes, options.CatchUpEntries));
         Assert.Equal([("n1", "127.0.0.1", 2380), ("n2", "host-2", 2390), ("n3", "::1", 2400)], options.InitialCluster!.Select(member => (member.Name, member.Host, member.Port)));
         Assert.Equal(["n1=127.0.0.1:2380", "n2=host-2:2390", "n3=[::1]:2400"], options.InitialCluster!.Select(member => member.ToString()));
@@ -35,6 +35,15 @@ public sealed class OptionTests : IDisposable
     [InlineData("3", 5, 3)]
     public void With_auto_only_a_small_cluster_begins_with_one_shard(string option, int members, int shards) =>
         Assert.Equal(shards, Parse([.. s_least, "--initial-shards", option])!.ShardsFor(members));
+
+    [Theory]
+    [InlineData("--wait-for-founders", "false")]
+    [InlineData("--revisions", "shard")]
+    public void The_default_is_eight_shards_where_auto_is_unsafe_or_useless(string option, string value)
+    {
+        Assert.Equal(8, Parse([.. s_least, option, value])!.InitialShards);
+        Assert.True(Parse([.. s_least, option, value, "--initial-shards", "auto"])!.IsFirstSplitAutomatic);
+    }
 
     [Fact]
     public void A_flag_beats_a_variable_which_beats_the_file()

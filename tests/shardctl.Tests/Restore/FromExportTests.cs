@@ -55,11 +55,21 @@ public sealed class FromExportTests : IAsyncDisposable
         Assert.Contains("compacted", (await _shop.TryEtcdctlAsync(address, "get", "kept", "--rev", "1")).Error, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData(5, 1)]
+    [InlineData(6, 8)]
+    public async Task The_cluster_gets_as_many_shards_as_an_empty_one(int nodes, int shards)
+    {
+        Save(["""{"key":"a","value":"1"}"""]);
+        string members = string.Join(',', Enumerable.Range(1, nodes).Select(number => $"n{number}=h:{number}"));
+        Assert.Equal(shards, (int)System.Text.Json.Nodes.JsonNode.Parse((await PlanAsync("--initial-cluster", members)).Out)!["shards"]!);
+    }
+
     [Fact]
     public async Task Nodes_get_the_same_rows_from_one_plan()
     {
         Save([.. Enumerable.Range(0, 500).Select(i => $$"""{"key":"{{i * 7 % 200}}","value":"{{i}}","ttl":{{1 + i}}}""")]);
-        string plan = (await PlanAsync("--initial-cluster", "n1=h:1,n2=h:2,n3=h:3")).Out;
+        string plan = (await PlanAsync("--initial-cluster", "n1=h:1,n2=h:2,n3=h:3", "--shards", "8")).Out;
         await ApplyAsync(plan);
         await Shardctl.RunAsync(plan, ["restore", "apply", "-", "--name", "n2", "--data-dir", _shop.PathOf("n2")]);
         Assert.Equal(8, Directory.GetDirectories(Path.Combine(Target, "shards")).Length - 1);

@@ -21,7 +21,7 @@ internal sealed record NodeSetup(string Name, string Directory, string InitialCl
         (string Name, int Client, int Peer)[] all =
             [.. Enumerable.Range(1, nodes).Select(i => ($"n{i}", PortBlocks.Next(), PortBlocks.Next()))];
         string members = string.Join(',', all.Select(node => $"{node.Name}=127.0.0.1:{node.Peer}"));
-        string[] common = ["--initial-shards", $"{shards}", .. options];
+        string[] common = ["--initial-shards", shards == 0 ? "auto" : $"{shards}", .. options];
         return [.. all.Select(one => new NodeSetup(one.Name, Path.Combine(directory, one.Name), members, one.Client, one.Peer, common))];
     }
 }

@@ -85,7 +85,7 @@ public sealed class TestClusterTests
 
     [Theory]
     [InlineData(0, 1, "Nodes must be from 1 to 15.", 0)]
-    [InlineData(1, 4097, "Shards must be from 1 to 4096.", 4097)]
+    [InlineData(1, 4097, "Shards must be from 0 to 4096.", 4097)]
     public async Task A_bad_option_is_named_with_its_limit_and_value(int nodes, int shards, string message, int value)
     {
         var failure = await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => RaftKvTestCluster.StartAsync(nodes, shards));
