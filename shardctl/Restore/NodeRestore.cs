@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Runtime;
 using System.Security.Cryptography;
 using System.Text;
 using RaftKv.Backup;
@@ -126,6 +127,9 @@ internal sealed class NodeRestore
         if (_source.Data.Cluster.Access.Number > 0) RestoreDirectory.KeepToOwner(layout.Path, UnixFileMode.UserExecute);
         PrivateFiles.CreateDirectory(layout.Log);
         PrivateFiles.CreateDirectory(layout.Shards);
+
+        // On busy cores, background collections fall behind the garbage, and nothing here needs short pauses.
+        GCSettings.LatencyMode = GCLatencyMode.Batch;
         RestoredNode node;
         long rowBytes = Math.Clamp(ShardsOf(_plan.Map(), name).Count() * ShardRowBytes, ShardRowBytes, MaxRowBytes);
         using (RocksEnvironment rocks = new(BlockCacheBytes, rowBytes))
