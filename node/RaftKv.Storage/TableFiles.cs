@@ -147,10 +147,9 @@ internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string dir
     /// <summary>The writer drops its file from the page cache. Reads of the newest rows would then wait for the disk.</summary>
     private void ReadBack(string path)
     {
-        using FileStream written = File.OpenRead(path);
         try
         {
-            written.CopyTo(Stream.Null);
+            PageCache.Load(path);
         }
         catch (IOException fault)
         {
