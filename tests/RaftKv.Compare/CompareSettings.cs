@@ -27,6 +27,9 @@ internal sealed record CompareSettings(
 {
     public const string RaftKv = "raftkv";
 
+    /// <summary>How many replicas each shard has in the bench of latency.</summary>
+    public int Replicas { get; init; } = BenchCluster.Members;
+
     public string ShardsText => Shards == 1 ? "one shard" : $"{Shards} shards";
 
     /// <summary>Beyond this, the values of the bench of ranges would not fit RaftKv's default history.</summary>
@@ -45,10 +48,14 @@ internal sealed record CompareSettings(
 
     /// <param name="name">The cluster's name in the tables; unique.</param>
     public RaftKvCluster NewRaftKv(int shards, string name = RaftKv, int members = BenchCluster.Members, params string[] options) =>
-        new(name, NodeProgram, Path.Combine(Directory, name.Replace(' ', '-')), shards, members, root: null, Delay, options)
+        new(name, NodeProgram, Path.Combine(Directory, name.Replace(' ', '-')), shards, members, root: null, Delay, options: options)
         {
             Zones = Zones,
         };
+
+    /// <summary>Returns a cluster with the chosen numbers of nodes, shards and replicas.</summary>
+    public RaftKvCluster NewChosenRaftKv(string name = RaftKv) =>
+        new(name, NodeProgram, Path.Combine(Directory, name), Shards, Nodes, root: null, Delay, Replicas) { Zones = Zones };
 
     public BenchCluster? NewPeer() => Peer?.NewCluster(Path.Combine(Directory, Peer.Name), Delay);
 

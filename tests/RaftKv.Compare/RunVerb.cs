@@ -89,6 +89,8 @@ internal static class RunVerb
             "Number of RaftKv's shards in 'latency', 'sequencer-kills', 'grpc-shards', 'kubernetes' and their secure forms, and in a new "
             + "--large-store.",
             8);
+    private static readonly Option<int> s_replicas =
+        BenchVerb.Whole("--replicas", "Number of replicas of each of RaftKv's shards in 'latency'.", BenchCluster.Members);
     private static readonly Option<bool> s_noKeyed = new("--no-keyed") { Description = "Skip the runs with idempotency keys in 'puts'." };
     private static readonly Option<double> s_firstWarmUp =
         BenchVerb.Seconds(
@@ -123,7 +125,8 @@ internal static class RunVerb
         {
             s_benches, s_peer, s_etcd, s_directory, s_rounds, s_seconds, s_warmUp, s_firstWarmUp, s_clients, s_connections, s_noKeyed,
             s_charts, s_kills, s_memoryKeys, s_watchers, s_idleWatchers, s_leases, s_scale, s_nodePercent, s_largeMebibytes,
-            s_largeStore, s_largePhases, s_largeFillMemory, s_roundTrip, s_nodes, s_zones, s_shards, s_seed, GlobalOptions.Output,
+            s_largeStore, s_largePhases, s_largeFillMemory, s_roundTrip, s_nodes, s_zones, s_shards, s_replicas, s_seed,
+            GlobalOptions.Output,
         };
         command.SetAction((result, _) => Verbs.RunUntilStoppedAsync(
             stop => RunAsync(result.Screen, result, stop), "stopped; what was started has been ended, and its data deleted"));
@@ -224,7 +227,10 @@ internal static class RunVerb
                 : null,
             Within(s_nodes, BenchCluster.Members, PlaygroundSettings.MaxNodes),
             Zones: result.GetValue(s_zones) ? BenchCluster.Members : 0, Within(s_shards, 1, PlaygroundSettings.MaxShards),
-            store is null ? null : new LargeStore(Path.GetFullPath(store), AtLeastOne(s_largeFillMemory)), phases);
+            store is null ? null : new LargeStore(Path.GetFullPath(store), AtLeastOne(s_largeFillMemory)), phases)
+        {
+            Replicas = Within(s_replicas, 1, result.GetValue(s_nodes)),
+        };
 
         int AtLeastOne(Option<int> option) => result.GetValue(option) is > 0 and var number ? number : throw new CommandException(ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be at least 1");
         int Keys(Option<int> option) => Within(option, 1, LoadPlan.MaxKeys);

@@ -7,7 +7,7 @@ using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Comparisons.Servers;
 
-/// <summary>RaftKv nodes with their default settings, and at most three replicas of each shard.</summary>
+/// <summary>RaftKv nodes with their default settings, and a chosen number of shards.</summary>
 internal sealed class RaftKvCluster : BenchCluster
 {
     private static readonly TimeSpan WriteTimeout = TimeSpan.FromSeconds(30);
@@ -20,12 +20,12 @@ internal sealed class RaftKvCluster : BenchCluster
     /// <param name="options">More options of every node.</param>
     public RaftKvCluster(
         string name, string program, string directory, int shards, int members = Members, ClientTls? root = null,
-        TimeSpan roundTrip = default, params string[] options)
+        TimeSpan roundTrip = default, int replicas = Members, params string[] options)
         : base(name, directory, root)
     {
         _client = new NodeClient(AskTimeout, root);
         int port = PlaygroundNode.ReservePorts(members);
-        _settings = new PlaygroundSettings(members, shards, Math.Min(members, Members), port, Secure: root is not null);
+        _settings = new PlaygroundSettings(members, shards, Math.Min(members, replicas), port, Secure: root is not null);
         PlaygroundNode[] nodes = Delayed(PlaygroundNode.All(_settings, directory), roundTrip);
         NodeProgram starter = new(program, _settings, nodes);
         Nodes = nodes;

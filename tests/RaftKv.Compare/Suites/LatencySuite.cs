@@ -17,9 +17,8 @@ internal static class LatencySuite
         TimeSpan roundTrip = settings.RoundTrip ?? TimeSpan.FromMilliseconds(DefaultRoundTripMillis);
         settings = settings with { RoundTrip = roundTrip };
         await using BenchCluster? etcd = settings.NewEtcd(settings.Nodes);
-        await using RaftKvCluster? baseline =
-            BaselineSuite.SettingsOf(settings)?.NewRaftKv(settings.Shards, BaselineSuite.Name, settings.Nodes);
-        await using RaftKvCluster own = settings.NewRaftKv(settings.Shards, members: settings.Nodes);
+        await using RaftKvCluster? baseline = BaselineSuite.SettingsOf(settings)?.NewChosenRaftKv(BaselineSuite.Name);
+        await using RaftKvCluster own = settings.NewChosenRaftKv();
         Contender[] all =
         [
             .. new[] { etcd, baseline, own }.OfType<BenchCluster>().Select(cluster => new Contender(
@@ -43,7 +42,7 @@ internal static class LatencySuite
         }
 
         string title = $"one caller over gRPC beside {LatencyLoad.WritesPerSecond(roundTrip):0.#} puts/s, {settings.Nodes} nodes, "
-            + $"{settings.ShardsText}, {roundTrip.TotalMilliseconds} ms round trip; mean of the nodes' medians";
+            + $"{settings.ShardsText} of {settings.Replicas} replicas, {roundTrip.TotalMilliseconds} ms round trip; mean of the nodes' medians";
         BenchOutput output = Report(title, roundTrip, [.. all.Select(one => (one.Cluster.Name, one.Rounds))]);
         IEnumerable<FigureOutput> placement = all.Where(one => one.Cluster != etcd).Select(one =>
             new FigureOutput("most shards that one node leads", one.Cluster.Name, SpreadOutput.Of(one.MostShardsLed)));
