@@ -1,3 +1,4 @@
+using RaftKv.Kv;
 using RaftKv.MultiRaft.Prefetch;
 using RaftKv.Raft;
 
@@ -5,13 +6,16 @@ namespace RaftKv.Simulator;
 
 /// <summary>
 /// Evicts a node's rows from memory now and then, and stands in for its prefetch threads. Loads finish late, out of order or with an
-/// error. The first node never prefetches, so every comparison of replicas also shows that prefetching changes no row.
+/// error. They also run every list that they can, often so late that its shard has changed since the pin. The first node has no such
+/// threads, so every comparison of replicas also shows that they change no row.
 /// </summary>
 internal sealed class ColdBlocks(World world, SimNode node, SplitMix random)
 {
     private SimPageCache Cache => node.Storage.Stores.PageCache;
 
     public static int WorkersOf(SimOptions options, int nodeIndex) => options.HasColdBlocks && nodeIndex > 0 ? 16 : 0;
+
+    public static int ScansOf(SimOptions options, int nodeIndex) => options.IsCounting ? 0 : WorkersOf(options, nodeIndex) / 2;
 
     public static bool HasLateLoads(SimOptions options) => options.HasColdBlocks && options.FaultWeights[(int)Fault.SlowDisk] > 0;
 
@@ -32,13 +36,26 @@ internal sealed class ColdBlocks(World world, SimNode node, SplitMix random)
 
     private void Take(PrefetchWorker worker)
     {
-        bool isLate = !world.HasNoFaults && HasLateLoads(world.Options) && random.Chance(10_000);
-        if (worker.TryTake()) node.After(1 + random.Below(isLate ? 3_000_000 : 2_000), () => Run(worker));
+        if (!worker.TryTake()) return;
+        GroupId? scanned = worker.ScannedShard;
+        ShardState? pinned = StateOf(scanned);
+        bool isLate = !world.HasNoFaults && HasLateLoads(world.Options) && random.Chance(scanned is null ? 10_000 : 600_000);
+
+        // A scan that is later than this has usually lost its caller, and is skipped.
+        long maxMicros = scanned is null ? 3_000_000 : 800_000;
+        node.After(1 + random.Below(isLate ? maxMicros : 2_000), () =>
+        {
+            if (!node.Pumps.IsPaused && worker.RunOnce()) Count(pinned, StateOf(scanned));
+            Take(worker);
+        });
     }
 
-    private void Run(PrefetchWorker worker)
+    private ShardState? StateOf(GroupId? shard) =>
+        shard is { } group && node.Host?.Worker.MachineOf(group) is KvStateMachine machine ? new ShardState(machine, machine.Meta) : null;
+
+    private void Count(ShardState? pinned, ShardState? now)
     {
-        if (!node.Pumps.IsPaused && worker.RunOnce()) world.Prefetches++;
-        Take(worker);
+        if (pinned is null) world.Prefetches++;
+        else world.WorkerScans += WorkerScanCounts.Of(pinned, now);
     }
 }

@@ -142,6 +142,7 @@ internal sealed class SimTotals
     private long _memoryWaits;
     private long _quotaRefusals;
     private long _prefetches;
+    private WorkerScanCounts _workerScans;
     private long _etcdAnswers;
     private (long Refused, long Harmless) _rot;
     private PlannedOutcomes _planned;
@@ -167,11 +168,13 @@ internal sealed class SimTotals
         _memoryWaits += result.MemoryWaits;
         _quotaRefusals += result.QuotaRefusals;
         _prefetches += result.Prefetches;
+        _workerScans += result.WorkerScans;
         _etcdAnswers += result.EtcdAnswers;
         _past = (_past.Read + result.Past.Read, _past.Compacted + result.Past.Compacted);
     }
 
     public override string ToString() =>
         $"{_operations} operations, {_messages} messages, {_elections} elections, {_snapshots} snapshots, {_sleeps} sleeps, {_changes} member changes, {_past.Read} reads of the past and {_past.Compacted} of what was compacted, {_staleReads} stale reads, {_etcdAnswers} answers of etcd's API, {_planned}, {_rot.Refused} rotten logs refused and {_rot.Harmless} harmless, {_controller}, {_coordination}, "
-        + $"{_memoryWaits} waits for memory, {_quotaRefusals} refusals by quotas, {_prefetches} prefetches, {_zones}, {_faults} faults";
+        + $"{_memoryWaits} waits for memory, {_quotaRefusals} refusals by quotas, {_prefetches} prefetches, {_workerScans}, "
+        + $"{_zones}, {_faults} faults";
 }

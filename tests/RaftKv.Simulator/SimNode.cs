@@ -326,6 +326,7 @@ internal sealed partial class SimNode
             SnapshotChunkBytes = world.SnapshotChunkBytes,
             SnapshotBytesPerSecond = world.SnapshotBytesPerSecond,
             PrefetchWorkers = ColdBlocks.WorkersOf(world, Index),
+            WorkerScans = ColdBlocks.ScansOf(world, Index),
             PacedLag = world.PacedLag,
             ManyFollowers = world.ManyFollowers,
             HasLeases = world.HasLeases,
@@ -348,6 +349,7 @@ internal sealed partial class SimNode
         RouterOptions router = new(Name, BootId)
         {
             Pool = Pool,
+            MinWorkerScanBytes = 0,
             WallClock = options.ClusterClock.ForKeys,
             MaxKeyAheadMillis = World.Limits.MaxIdempotencyKeyAheadMillis,
             MaxLeases = _world.Options.HasSmallNode && Index == 0 ? 12 : World.Limits.MaxLeasesPerNode,

@@ -18,6 +18,8 @@ internal sealed class WorkerScan(PinnedScan? addressed, PinnedScan?[] piggybacke
 
     public ByteWriter? EtcdRows => etcdRows;
 
+    public static ValueGauge NewGauge() => new(static bytes => bytes <= PinnedScan.MaxBytes, long.MaxValue);
+
     /// <inheritdoc cref="PinnedScan.Release"/>
     public void Release()
     {
@@ -27,7 +29,7 @@ internal sealed class WorkerScan(PinnedScan? addressed, PinnedScan?[] piggybacke
 
     protected override long Read(IRowLoader rows, Func<bool> mayStep, List<RowLoad>? further)
     {
-        ValueGauge gauge = new(static bytes => bytes <= PinnedScan.MaxBytes, long.MaxValue);
+        ValueGauge gauge = NewGauge();
         addressed?.Run(etcdRows, gauge);
         int firstByte = etcdRows?.Length ?? 0;
         long steps = 0;

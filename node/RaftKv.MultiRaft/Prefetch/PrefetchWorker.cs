@@ -11,6 +11,9 @@ public sealed class PrefetchWorker
     /// <summary>Wakes the thread that runs this pump.</summary>
     public Action OnWork { get; set; } = static () => { };
 
+    /// <summary>The shard of the taken load, if that is a scan whose result APPLY waits for.</summary>
+    public Raft.GroupId? ScannedShard => _taken is { Job.Plan: { IsWorkerScan: true } plan } ? plan.Group : null;
+
     internal ApplyWatch Watch { get; }
 
     /// <summary>Takes a load without running it yet, so that the simulator can let time pass. Returns false if none waits.</summary>

@@ -89,8 +89,8 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     /// <summary>Each worker pins a block of every level of a store while it reads, and a block may hold the largest value.</summary>
     public int PrefetchWorkers => (int)Size(1, 4, 8, 16, 32);
 
-    /// <summary>At most half of the <see cref="PrefetchWorkers"/> run scans at once.</summary>
-    public int WorkerScans => (int)Size(1, 0, 0, 4, 16);
+    /// <summary>At most half of the <see cref="PrefetchWorkers"/> run scans at once. A heap of 1 GiB has no space for them.</summary>
+    public int WorkerScans => (int)Size(1, 0, 0, 0, KvStateMachine.MaxWorkerScans);
 
     public long LogBatchBytes => Size(Mebi, 2, 4, 4, 16);
 
@@ -159,7 +159,7 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
         // Values, lock indexes and folder filters take half a version cache each, runs and key counts a whole one, and links a sixteenth.
         new("read-caches", VersionCacheBytes / 16 * 57, "small values, key counts, indexes and filters", "the node reads the store"),
 
-        new("worker-scans", WorkerScans * WorkerScanBytes, "ranges that run in parallel, and their caches", "ranges take turns"),
+        new("worker-scans", WorkerScanBytes, "the rows of ranges that run in parallel", "ranges take turns"),
 
         // The objects and their index take as much again as the events.
         new("recent-events", 2 * RecentEventBytes, "the latest watch events", "the node reads the store"),
@@ -172,7 +172,7 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
         new("send-queues", 2 * SendQueueBytes, "messages to all peers", "messages are sent again later"),
         new("snapshots", 4 * Mebi, "pieces of snapshots in transit", "further snapshots wait"),
         new("runtime", 16 * Mebi, "the web server, metrics and fixed buffers"),
-        new("collector", SlackBytes, "garbage, and buffers that wait for reuse", "the node collects garbage"),
+        new("collector", SlackBytes - WorkerScanBytes, "garbage, and buffers that wait for reuse", "the node collects garbage"),
         new("native-runtime", 48 * Mebi, ".NET, RocksDB, and a bounded number of threads", IsNative: true),
         new("grown-receive-buffers", GrownReceiveBytes, "the growth of sockets' buffers", "buffers stop growing", IsNative: true),
         new("replicas", 128 * Kibi, "Raft state and buffers", Per: MemoryUnit.Replica),
@@ -190,8 +190,8 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     /// </summary>
     private long SlackBytes => memoryBytes < LoadBytes ? 0 : (HeapBytes ?? ((memoryBytes ?? PlentyBytes) / 4 * 3)) / 10;
 
-    /// <summary>A scan's buffer of rows, and its cache of runs with their links.</summary>
-    private long WorkerScanBytes => (2 * Mebi) + (VersionCacheBytes / KvStateMachine.WorkerScansPerCache / 16 * 17);
+    /// <summary>The buffers of the scans' rows come out of the slack. Their caches are part of the read caches.</summary>
+    private long WorkerScanBytes => WorkerScans * 2 * Mebi;
 
     /// <summary>What the limit allows beyond <see cref="PlentyBytes"/>.</summary>
     private long SpareBytes => SpareOf(memoryBytes ?? 0);

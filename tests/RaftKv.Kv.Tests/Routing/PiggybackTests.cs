@@ -6,15 +6,22 @@ using RaftKv.Raft;
 namespace RaftKv.Kv.Tests.Routing;
 
 /// <summary>Node n2 asks shard 1 for a range, and names other shards to read along. Of three shards, only the last has no key.</summary>
-public sealed class PiggybackTests
+public class PiggybackTests
 {
-    private readonly RouterNode _node = RouterNode.Alone(shards: 3);
+    private readonly RouterNode _node;
     private readonly InstantSequencer _sequencer;
     private readonly ulong _written;
     private ulong _number;
 
     public PiggybackTests()
+        : this(workerScans: 0)
     {
+    }
+
+    private PiggybackTests(int workerScans)
+    {
+        _node = RouterNode.Alone(
+            shards: 3, router => router with { MinWorkerScanBytes = 0 }, host => host with { WorkerScans = workerScans });
         _sequencer = _node.AdoptSequencer();
         _node.Put(shard: 1);
         _written = _node.Put(shard: 2).Ended.Revision;
@@ -100,8 +107,20 @@ public sealed class PiggybackTests
     /// <summary>Returns the keys of each piggybacked shard, or null for a shard that was not read.</summary>
     private List<string?> Read(ulong revision, params Piggyback[] shards)
     {
+        Ask(revision, shards);
+        return TakePages(shards);
+    }
+
+    private void Ask(ulong revision, params Piggyback[] shards)
+    {
         byte[] request = new ReadBarrier(Watermark: 0, revision, IsExact: true).Wrap(ListOf(revision, shards).Encode());
-        KvResponse answer = Send(KvRequest.Decode(request), shard: 1);
+        _node.Forwarded(++_number, KvRequest.Decode(request), group: 1);
+    }
+
+    private List<string?> TakePages(params Piggyback[] shards)
+    {
+        _node.Prefetch();
+        KvResponse answer = Assert.Single(_node.TakeAnswers()).Response;
         Assert.Equal(1UL, EtcdPiece.Decode(answer.Value).Chunk.Count);
         ByteReader reader = new(Assert.Single(answer.Items).Value);
         List<string?> pages = [];
@@ -117,5 +136,24 @@ public sealed class PiggybackTests
         _node.Forwarded(++_number, request, shard);
         _node.Settle();
         return Assert.Single(_node.TakeAnswers()).Response;
+    }
+
+    /// <summary>The same rules hold when a worker scans the shards.</summary>
+    public sealed class OnWorker() : PiggybackTests(workerScans: 1)
+    {
+        [Fact]
+        public void A_shard_that_reaches_its_watermark_after_the_pin_is_read_with_its_late_writes()
+        {
+            Piggyback behind = Shard(3, _written + 1);
+            Ask(_written + 1, behind);
+            Assert.Empty(_node.TakeAnswers());
+            Assert.True(_node.Host.Applier.Prefetcher.Workers[0].TryTake());
+            _node.IsApplyPaused = true;
+            _node.Put(shard: 3);
+            _node.Host.Applier.Prefetcher.Workers[0].RunOnce();
+            _node.IsApplyPaused = false;
+            _node.Settle();
+            Assert.Equal([Encoding.UTF8.GetString(_node.KeyIn(3))], TakePages(behind));
+        }
     }
 }

@@ -15,11 +15,13 @@ internal sealed class CountingStore(IOrderedStore store) : IOrderedStore
 
     public bool IsFull { get; set; }
 
+    public bool IsClosed { get; private set; }
+
     public StoreSize Size => store.Size;
 
     public bool IsCold => store.IsCold;
 
-    public IRowLoader? OpenLoader(bool isProbe) => store.OpenLoader(isProbe);
+    public IRowLoader? OpenLoader(bool isProbe) => IsClosed ? null : store.OpenLoader(isProbe);
 
     public byte[]? Get(ReadOnlySpan<byte> key)
     {
@@ -31,6 +33,7 @@ internal sealed class CountingStore(IOrderedStore store) : IOrderedStore
 
     public IOrderedCursor OpenCursor(ReadOnlySpan<byte> end = default)
     {
+        ObjectDisposedException.ThrowIf(IsClosed, this);
         Cursors++;
         return new Cursor(this, store.OpenCursor(end));
     }
@@ -49,7 +52,11 @@ internal sealed class CountingStore(IOrderedStore store) : IOrderedStore
 
     public void ThrowIfFailed() => store.ThrowIfFailed();
 
-    public void Dispose() => store.Dispose();
+    public void Dispose()
+    {
+        IsClosed = true;
+        store.Dispose();
+    }
 
     private sealed class Cursor(CountingStore owner, IOrderedCursor cursor) : IOrderedCursor
     {

@@ -150,6 +150,7 @@ public sealed class MemoryPlanTests
         Row("`maxConnections`, unless you set `--max-connections`", plan => plan.Connections),
         Row("`maxStreams`", plan => plan.Streams),
         Row("streams that need not [borrow](#borrowed-memory)", plan => plan.PlannedStreams),
+        Row("ranges that run in parallel, with eight cores or more", plan => plan.WorkerScans),
         Row("window of an HTTP/2 stream, KiB", plan => plan.StreamWindowBytes, Limits.Kibi),
     ]);
 

@@ -36,6 +36,15 @@ public sealed class ResourcePlanTests
     }
 
     [Theory]
+    [InlineData(16, 7, 0)]
+    [InlineData(16, 8, 8)]
+    [InlineData(16, 64, 16)]
+    [InlineData(2, 64, 5)]
+    [InlineData(1, 64, 0)]
+    public void Ranges_run_in_parallel_as_far_as_cores_and_memory_allow(long gibibytes, int processors, int scans) =>
+        Assert.Equal(scans, HostOf(new ResourcePlan(gibibytes * Limits.Gibi, processors)).WorkerScans);
+
+    [Theory]
     [InlineData("5000", 1_500_000)]
     [InlineData("0", 0)]
     public void Only_zero_catch_up_entries_keep_no_log_for_absent_nodes(string entries, long kept) =>

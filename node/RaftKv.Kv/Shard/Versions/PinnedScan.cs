@@ -1,7 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
-using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
@@ -36,7 +35,7 @@ internal sealed class PinnedScan(ChunkScan scan, IOrderedStore store, ulong epoc
         using IRowLoader? loader = store.OpenLoader(isProbe: false);
         bool isClosed = loader is null;
 #if MUTANTS
-        isClosed &= !Mutants.On(Mutant.PinnedScanReadsClosedStore);
+        isClosed &= !Raft.Mutants.On(Raft.Mutant.PinnedScanReadsClosedStore);
 #endif
         if (isClosed) return;
         int firstByte = etcdRows?.Length ?? 0;
@@ -46,7 +45,7 @@ internal sealed class PinnedScan(ChunkScan scan, IOrderedStore store, ulong epoc
             KvListChunk chunk = scan.Run(keys, etcdRows, gauge);
             bool isWhole = !gauge.HasSkipped;
 #if MUTANTS
-            isWhole |= Mutants.On(Mutant.PinnedScanKeptWithoutValues);
+            isWhole |= Raft.Mutants.On(Raft.Mutant.PinnedScanKeptWithoutValues);
 #endif
 
             // APPLY repeats a scan that has met many deleted keys, so that it learns to jump over them.
@@ -68,8 +67,8 @@ internal sealed class PinnedScan(ChunkScan scan, IOrderedStore store, ulong epoc
         bool isCompacted = scan.Revision < now.CompactRevision;
         bool hasOtherHashes = now.Epoch.Version != epochVersion;
 #if MUTANTS
-        isCompacted &= !Mutants.On(Mutant.PinnedScanOutlivesCompaction);
-        hasOtherHashes &= !Mutants.On(Mutant.PinnedScanOutlivesSplit);
+        isCompacted &= !Raft.Mutants.On(Raft.Mutant.PinnedScanOutlivesCompaction);
+        hasOtherHashes &= !Raft.Mutants.On(Raft.Mutant.PinnedScanOutlivesSplit);
 #endif
         if (_chunk is null || isCompacted || hasOtherHashes) return null;
         etcdRows?.Raw(_etcdRows.Span);

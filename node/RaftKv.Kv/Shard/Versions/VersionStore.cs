@@ -38,7 +38,7 @@ internal sealed class VersionStore : IDisposable
         (_shard, _rows, _cacheBytes, _shortcutKeys) = (shard, shard.Rows, cacheBytes, shortcutKeys);
         _held = new HeldVersions(_rows);
         _runs = new Runs(shard.Store, shard.Group, cacheBytes);
-        _workerRuns = new WorkerRuns(shard.Store, shard.Group, cacheBytes);
+        _workerRuns = new WorkerRuns(shard.Store, shard.Group, _runs, cacheBytes);
         Quotas = new QuotaMeter(shard, this);
         DropCaches();
         shard.Writing += Rest;
@@ -57,8 +57,7 @@ internal sealed class VersionStore : IDisposable
 
     public KeyScan Scan { get; private set; }
 
-    public long CachedBytes =>
-        _newest.Bytes + _filter.Bytes + _runs.Bytes + _workerRuns.Bytes + AgeIndexes.Bytes + Blocks.Bytes + _folders.Bytes;
+    public long CachedBytes => _newest.Bytes + _filter.Bytes + _workerRuns.Bytes + AgeIndexes.Bytes + Blocks.Bytes + _folders.Bytes;
 
     /// <summary>Set only during a read, and only while memory is short. An entry must never be applied with it.</summary>
     public ValueGauge? Gauge { get; set; }
@@ -93,7 +92,6 @@ internal sealed class VersionStore : IDisposable
         _cacheBytes = cacheBytes;
         _newest.Resize(cacheBytes);
         _filter.FitToCache();
-        _runs.Resize(cacheBytes);
         _workerRuns.Resize(cacheBytes);
         AgeIndexes.Resize(cacheBytes);
         Blocks.Resize(cacheBytes);
