@@ -25,6 +25,13 @@ public sealed class ShortRunTests : IDisposable
     public Task The_total_of_a_bank_stays_while_leaders_are_killed_and_shards_merge() => RunAsync("bank", "kill-leader,merge", shards: 4);
 
     [Fact, Trait("Stage", "long")]
+    public async Task A_cluster_that_grows_from_three_nodes_to_six_splits_by_itself_while_nodes_are_killed()
+    {
+        ReportData report = await RunAsync("bank", "split,kill", nodes: 6, seconds: 20, shards: 1, nodeOption: "--initial-shards=auto");
+        Assert.EndsWith("by itself", report.Faults.First(fault => fault.Name == "split").Target, StringComparison.Ordinal);
+    }
+
+    [Fact, Trait("Stage", "long")]
     public Task Repeated_writes_happen_once_while_shards_merge_and_split() => RunAsync("idempotent-retry", "merge,split");
 
     [Fact, Trait("Stage", "long")]

@@ -67,7 +67,18 @@ internal sealed class HarnessNode(
     }
 
     /// <param name="before">A program with arguments that runs the node, such as strace.</param>
-    public void Start(params ReadOnlySpan<string> before)
+    public void Start(params ReadOnlySpan<string> before) => Start(command, before);
+
+    /// <summary>Starts it with only the first members of its --initial-cluster. Later starts take the others as addresses.</summary>
+    public void Bootstrap(int members)
+    {
+        string[] words = [.. command];
+        int list = Array.IndexOf(words, "--initial-cluster") + 1;
+        words[list] = string.Join(',', words[list].Split(',').Take(members));
+        Start(words, before: []);
+    }
+
+    private void Start(IEnumerable<string> words, ReadOnlySpan<string> before)
     {
         System.IO.Directory.CreateDirectory(directory); // The log needs it.
         _surprise = Surprise();
@@ -75,7 +86,7 @@ internal sealed class HarnessNode(
         IsPaused = false;
         Clock?.OnStart();
         string[] joining = Standing == NodeStanding.Joining ? _untilAdmitted : [];
-        _process = LoggedProcess.Start(logFile, [.. before, .. Clock?.Command ?? [], .. command, .. _ofNewDisk, .. joining]);
+        _process = LoggedProcess.Start(logFile, [.. before, .. Clock?.Command ?? [], .. words, .. _ofNewDisk, .. joining]);
         made.AddProcess(ProcessId);
         Starts++;
     }

@@ -91,6 +91,9 @@ internal sealed class TestedCluster : IAsyncDisposable
 
     public HarnessNode[] Nodes { get; private set; }
 
+    /// <summary>The nodes that are not initial members. See <see cref="RunPlan.Grows"/>.</summary>
+    public HarnessNode[] Newcomers { get; private set; } = [];
+
     public NodeSettings Settings { get; }
 
     /// <summary>Null for a cluster without TLS and users.</summary>
@@ -201,8 +204,14 @@ internal sealed class TestedCluster : IAsyncDisposable
             foreach (PeerProxy proxy in cluster._proxies) proxy.Start();
             if (needs.HasFlag(FaultNeeds.Image))
                 foreach (HarnessNode node in cluster.Nodes) node.Disk = await DiskImage.CreateAsync(Path.Combine(directory, $"{node.Name}.img"), Path.Combine(node.Directory, "disk"), ImageBytes, made);
+            if (plan.Grows)
+            {
+                await cluster.StartSmallAsync(stop);
+                return cluster;
+            }
+
             foreach (HarnessNode node in cluster.Nodes) node.Start();
-            await cluster.WaitUntilReadyAsync(startTimeout ?? cluster.StartPatience, stop);
+            await cluster.WaitUntilReadyAsync(cluster.Nodes, startTimeout ?? cluster.StartPatience, stop);
             if (cluster.Security is null) return cluster;
             await cluster.WaitForControllerAsync(stop);
             await cluster.Security.EnableAsync([.. cluster.Nodes.Select(node => node.Client)], stop);
@@ -235,7 +244,7 @@ internal sealed class TestedCluster : IAsyncDisposable
             if (!node.IsRunning && node.IsMeantToBeDown) node.Start();
         }
 
-        await WaitUntilReadyAsync(StartPatience, stop);
+        await WaitUntilReadyAsync(Nodes, StartPatience, stop);
     }
 
     /// <summary>What cannot be removed stays, and is noted for <c>jepsen-style clean</c>. The verdict must not wait for it.</summary>
@@ -290,11 +299,28 @@ internal sealed class TestedCluster : IAsyncDisposable
         }
     }
 
-    private async Task WaitUntilReadyAsync(TimeSpan patience, CancellationToken stop)
+    /// <summary>Bootstraps the first nodes. The others try to join, but stay sealed until a fault lets them in.</summary>
+    private async Task StartSmallAsync(CancellationToken stop)
+    {
+        HarnessNode[] initial = Nodes[..RunPlan.NodesBeforeGrowth];
+        foreach (HarnessNode node in initial) node.Bootstrap(initial.Length);
+        await WaitUntilReadyAsync(initial, StartPatience, stop);
+
+        // Only a restart can tell them the proxies of the other nodes.
+        await Task.WhenAll(initial.Select(node => node.StopAsync(StopTimeout)));
+        foreach (HarnessNode node in initial) node.Start();
+        await WaitUntilReadyAsync(initial, StartPatience, stop);
+
+        Newcomers = Nodes[initial.Length..];
+        foreach (HarnessNode node in Newcomers) Seal(node);
+        foreach (HarnessNode node in Newcomers) Join(node);
+    }
+
+    private async Task WaitUntilReadyAsync(HarnessNode[] nodes, TimeSpan patience, CancellationToken stop)
     {
         using NodeClient asker = Access.NewAsker(TimeSpan.FromSeconds(1));
         long deadline = Environment.TickCount64 + (long)patience.TotalMilliseconds;
-        foreach (HarnessNode node in Nodes)
+        foreach (HarnessNode node in nodes)
         {
             while (!await asker.IsReadyAsync(node.Client, stop))
             {

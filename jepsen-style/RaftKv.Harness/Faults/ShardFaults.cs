@@ -34,7 +34,7 @@ internal abstract class ChangeFault(string name, FaultTrack track, string summar
 
 /// <summary>
 /// Cuts a shard in the middle. The busiest one is taken, so that clients have requests under way in it. An only shard that may split by
-/// itself is made too large instead.
+/// itself is made too large instead, after the cluster's newcomers have joined.
 /// </summary>
 internal sealed class SplitFault() : ChangeFault("split", FaultTrack.Split, "one of the busiest shards splits in the middle", leastNodes: 1)
 {
@@ -48,7 +48,11 @@ internal sealed class SplitFault() : ChangeFault("split", FaultTrack.Split, "one
         OperationInfo? automatic = null;
         ClusterConfig config = await steering.AskAsync("the settings", client => client.GetConfigAsync());
         if (config.FirstSplit == "auto" && await steering.ShardsAsync() is [var only])
+        {
+            await AdmitAsync(scene.Cluster, steering);
             (requests, automatic) = (RequestsOf(only), await OutgrowAsync(steering, config));
+        }
+
         OperationInfo split = await steering.EndOfAsync(automatic ?? await steering.AskAsync("a split to begin", async client =>
         {
             ShardInfo shard = (await steering.ShardsAsync())
@@ -57,10 +61,26 @@ internal sealed class SplitFault() : ChangeFault("split", FaultTrack.Split, "one
             return await client.SplitShardAsync(shard.Id, new SplitRequest(Confirm: true));
         }));
         await steering.WaitAsync($"a leader of shard {split.Child}", () => Task.FromResult(scene.Leaders.HasHadLeader(split.Child!.Value)));
+        if (automatic is not null) await AwaitNewcomerAsync(scene.Cluster, steering);
         return FaultBite.Of(
             $"shard {split.Child} off shard {split.Shard}{(automatic is null ? "" : ", by itself")}", split.State == OperationStates.Done,
             ("new shards that had a leader", 1), ("requests a second before", requests));
     }
+
+    private static async Task AdmitAsync(TestedCluster cluster, Steering steering)
+    {
+        foreach (HarnessNode node in cluster.Newcomers) cluster.Unseal(node);
+        foreach (HarnessNode node in cluster.Newcomers)
+        {
+            await steering.WaitAsync($"{node.Name} to be admitted", node.AnswersAsync);
+            node.Standing = NodeStanding.Member;
+        }
+    }
+
+    private static Task AwaitNewcomerAsync(TestedCluster cluster, Steering steering) => steering.WaitAsync(
+        "the balance to give a new node a replica",
+        async () => cluster.Newcomers.Length == 0
+            || (await steering.ShardsAsync()).Any(shard => cluster.Newcomers.Any(node => Steering.VotesOn(shard, node))));
 
     /// <summary>Writes more than a lowered size limit, and returns the split that the controller begins.</summary>
     private static async Task<OperationInfo> OutgrowAsync(Steering steering, ClusterConfig config)

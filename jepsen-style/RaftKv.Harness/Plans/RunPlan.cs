@@ -29,6 +29,7 @@ internal sealed record RunPlan(
     public const string OwnRevisions = "shard";
     public const string NoFaults = "none";
     public const string AutomaticShards = "--initial-shards=auto";
+    public const int NodesBeforeGrowth = 3;
     public const int MaxNodes = 9;
     public const int MaxShards = 256;
     public const int MaxConcurrency = 1_000;
@@ -39,6 +40,10 @@ internal sealed record RunPlan(
 
     [JsonIgnore]
     public bool HasAutomaticFirstSplit => NodeOptions.Contains(AutomaticShards);
+
+    /// <summary>Whether the cluster begins with three nodes, because more than five would not bootstrap one shard.</summary>
+    [JsonIgnore]
+    public bool Grows => HasAutomaticFirstSplit && Nodes > 5;
 
     /// <summary>A plan for a cluster as new nodes make it.</summary>
     public static RunPlan Of(string workload) => new RunPlan(workload).Complete();
@@ -62,8 +67,14 @@ internal sealed record RunPlan(
         Bounds.Check("rate", Rate, 1, 1_000_000);
         Bounds.Check("time", Seconds, 1, 7 * 24 * 3600);
         Bounds.Check("timeout-ms", TimeoutMillis, 10, 60_000);
-        if (HasAutomaticFirstSplit && (Shards != 1 || Nodes > 5 || !HasOneSequence))
-            throw new CommandException(ExitCode.Usage, $"{AutomaticShards} needs --shards 1, --revisions cluster and at most 5 nodes");
+        if (HasAutomaticFirstSplit && (Shards != 1 || !HasOneSequence))
+            throw new CommandException(ExitCode.Usage, $"{AutomaticShards} needs --shards 1 and --revisions cluster");
+        if (Grows && (Secure || Replicas > NodesBeforeGrowth || !Faults.Contains("split")))
+        {
+            throw new CommandException(
+                ExitCode.Usage, $"{AutomaticShards} with more than 5 nodes needs the fault 'split', at most 3 replicas, and no --secure");
+        }
+
         if (FaultSeconds is { } each) Bounds.Check("fault-time", each, 0.1, Seconds);
         return Revisions is SharedRevisions or OwnRevisions
             ? this
