@@ -6,21 +6,27 @@ namespace RaftKv.Storage.Native;
 internal static partial class PageCache
 {
     private const int IoError = 5;
+    private const int WriteOnlyAndCloseOnExec = 0x8_0001;
+
+    /// <summary>.NET would lock the device when it opens it, and fail while another process holds that lock.</summary>
+    private static readonly int s_sink = Open("/dev/null", WriteOnlyAndCloseOnExec);
 
     /// <summary>
-    /// Reads a file into the page cache without copying it. Throws <see cref="IOException"/> if the disk cannot read it. A file system that
-    /// lacks the call leaves the file uncached.
+    /// Reads a file into the page cache without copying it. Throws <see cref="IOException"/> if the disk cannot read it. Any other failure
+    /// only leaves the file uncached.
     /// </summary>
     public static void Load(string path)
     {
         using SafeFileHandle file = File.OpenHandle(path);
-        using SafeFileHandle sink = File.OpenHandle("/dev/null", FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
         nint sent;
-        do sent = SendFile(sink, file, offset: 0, int.MaxValue);
+        do sent = SendFile(s_sink, file, offset: 0, int.MaxValue);
         while (sent > 0);
         if (sent < 0 && Marshal.GetLastPInvokeError() == IoError) throw new IOException($"{path}: {Marshal.GetLastPInvokeErrorMessage()}");
     }
 
+    [LibraryImport("libc", EntryPoint = "open", StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int Open(string path, int flags);
+
     [LibraryImport("libc", EntryPoint = "sendfile", SetLastError = true)]
-    private static partial nint SendFile(SafeFileHandle to, SafeFileHandle from, nint offset, nuint count);
+    private static partial nint SendFile(int to, SafeFileHandle from, nint offset, nuint count);
 }
