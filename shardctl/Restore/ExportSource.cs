@@ -24,13 +24,8 @@ internal sealed class ExportSource(Stream file, ExportPin pin) : IRestoreSource
     private const int BatchKeys = 1_000, BatchBytes = Limits.Mebi;
 
     /// <summary>An export has no settings, so these are the defaults of a new cluster.</summary>
-    public SourceCluster Cluster { get; } = new(
-        new ClusterSettings(ClusterSettings.DefaultReplicas)
-        {
-            MaxShardBytes = ClusterSettings.DefaultShardBytes,
-            IsFirstSplitAutomatic = true,
-        },
-        AccessState.Empty);
+    public SourceCluster Cluster { get; } =
+        new(new ClusterSettings(ClusterSettings.DefaultReplicas) { MaxShardBytes = ClusterSettings.DefaultShardBytes }, AccessState.Empty);
 
     public IReadOnlyList<LeaseRecord> Leases => [];
 

@@ -42,6 +42,7 @@ internal sealed class NodeRestore
         {
             IsFixed = plan.FirstRevision is not null,
             Continues = plan.Continues,
+            IsFirstSplitAutomatic = plan.AutomaticShards == true,
             HasChosenReplicas = plan.ReplicasChosen == true,
         };
     }

@@ -35,6 +35,9 @@ internal sealed record RestorePlan(
     /// <summary>True if the operator has asked for fewer than three replicas, which then stay as nodes join. Otherwise null.</summary>
     public bool? ReplicasChosen { get; init; }
 
+    /// <summary>True if neither the source nor the operator has chosen the shards, so that an only shard may split by itself.</summary>
+    public bool? AutomaticShards { get; init; }
+
     /// <summary>What the nodes must be started with. Null: the default.</summary>
     public int? MaxValueBytes { get; init; }
 

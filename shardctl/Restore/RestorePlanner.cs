@@ -41,6 +41,7 @@ internal sealed class RestorePlanner(Screen screen, OpenedSource source, DateTim
             RestorePlan.OwnFormat, NodeIdentity.FormatId(NodeRestore.RandomId()), source.Pin, source.Data.Revision, request.ContinueAt is not null, request.Nodes, shards, replicas)
         {
             FirstRevision = request.FirstRevision,
+            AutomaticShards = request.Shards is null && source.Pin.Export is not null ? true : null,
             ReplicasChosen = request.Replicas < ClusterSettings.DefaultReplicas ? true : null,
             MaxValueBytes = request.MaxValueBytes,
         };

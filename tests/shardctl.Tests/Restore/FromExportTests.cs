@@ -62,7 +62,9 @@ public sealed class FromExportTests : IAsyncDisposable
     {
         Save(["""{"key":"a","value":"1"}"""]);
         string members = string.Join(',', Enumerable.Range(1, nodes).Select(number => $"n{number}=h:{number}"));
-        Assert.Equal(shards, (int)System.Text.Json.Nodes.JsonNode.Parse((await PlanAsync("--initial-cluster", members)).Out)!["shards"]!);
+        JsonNode plan = JsonNode.Parse((await PlanAsync("--initial-cluster", members)).Out)!;
+        Assert.Equal((shards, true), ((int)plan["shards"]!, (bool)plan["automaticShards"]!));
+        Assert.Null(JsonNode.Parse((await PlanAsync("--initial-cluster", members, "--shards", "1")).Out)!["automaticShards"]);
     }
 
     [Fact]
