@@ -122,7 +122,7 @@ public static partial class Explanations
             + $"{Size(board.Settings.MaxShardBytes)} of live data";
         string load = $"after {Time(board.View.Pace.HotMillis)} at {board.Settings.SplitLoad} requests/s";
         if (!board.View.State.HasOneShard) return $"{limits}, or {load}.";
-        string manyNodes = $"{limits}. With {Splits.NodesForHalves(board)} nodes or more, it also splits {load}";
+        string manyNodes = $"{limits}. With twice as many nodes as replicas, now {Splits.NodesForHalves(board)}, it also splits {load}";
         if (!board.Settings.Balance || !board.View.State.HasLargeShards()) return $"{manyNodes}.";
         return $"{manyNodes}, or above {Size(Splits.LeastBytesForBalance(board.Settings))}. That size also counts with fewer nodes, "
             + $"if one of its nodes can spare less than {Splits.SpareCopies} times the shard, and another can take a half.";

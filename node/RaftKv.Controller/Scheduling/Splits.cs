@@ -76,7 +76,7 @@ internal static class Splits
         if (IsLarge(board, shard) && shard.Record.CanCutAt(middle)) return new Cut(middle, OperationReason.Size);
         if (!IsHot(board, shard)) return No("nearly all of its bytes have one hash");
         if (board.View.State.HasOneShard && !CanPartHalves(board))
-            return No($"it is busy, but with fewer than {NodesForHalves(board)} nodes, one of them would hold both halves");
+            return No("it is busy, but with fewer than twice as many nodes as replicas, one of them would hold both halves");
         if (LoadCut.Of(shard.Status) is not { } cut) return No("its load is that of one key, or none of its keys was sampled");
         if (!CanShareLoad(board, shard)) return No("no other node has room to lead one half");
         return new Cut(cut.At, cut.IsolatesHotKey ? OperationReason.HotKey : OperationReason.Load);

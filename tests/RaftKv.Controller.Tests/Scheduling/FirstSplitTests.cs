@@ -33,14 +33,14 @@ public sealed class FirstSplitTests
     [InlineData("a b c d e", "")]
     [InlineData("a b c d e f", "silence f;")]
     public void Load_does_not_split_it_while_a_node_would_hold_both_halves(string nodes, string setup) =>
-        AssertStaysWhole(nodes, $"{Auto}; {setup} {Hot}", "It is not split: it is busy, but with fewer than 6 nodes");
+        AssertStaysWhole(nodes, $"{Auto}; {setup} {Hot}", "It is not split: it is busy, but with fewer than twice as many nodes");
 
     [Theory]
     [InlineData("a b c")]
     [InlineData("a b c d e")]
     public void Few_nodes_with_free_space_do_not_split_it_for_the_balance(string nodes) => AssertStaysWhole(
         nodes, $"{Auto}; shard 1 size 5000",
-        "above 10 GiB of live data. With 6 nodes or more, it also splits after 60 s at 20000 requests/s, or above 1 GiB. That size also");
+        "With twice as many nodes as replicas, now 6, it also splits after 60 s at 20000 requests/s, or above 1 GiB. That size also");
 
     [Theory]
     [InlineData("", false)]
