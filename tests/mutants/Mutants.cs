@@ -1688,6 +1688,9 @@ public enum Mutant
     /// <summary>A worker scans a revision that the shard has not reached yet.</summary>
     ScanPinnedAtFutureRevision,
 
+    /// <summary>A worker scans for a stale list while a transaction may still write below the pinned revision.</summary>
+    ScanPinnedBesideUndecidedPart,
+
     /// <summary>A worker scans a store that lacks the rows which APPLY still holds back.</summary>
     PinnedScanMissesHeldRows,
 

@@ -74,6 +74,23 @@ public sealed class ScanHandoffTests
         Assert.All(Send(ListOf(KvOperation.EtcdList), count: 2), call => Assert.Null(call.Response));
     }
 
+    [Fact]
+    public void A_stale_list_stays_with_apply_while_a_transaction_is_undecided()
+    {
+        RouterNode node = RouterNode.Alone(2, router => router with { MinWorkerScanBytes = 0 }, host => host with { WorkerScans = 1 });
+        node.AdoptSequencer();
+        KvRequest stale = ListOf(KvOperation.List) with { Consistency = KvConsistency.Stale };
+        node.Forwarded(1, stale);
+        Assert.Empty(node.TakeAnswers());
+        node.Prefetch();
+
+        KvTxn put = new([], [new KvRequest(KvOperation.Put, node.KeyIn(1))], []);
+        TxnPart part = new(new TxnId(5, 1, 1, 0), 1, new KvRequest(KvOperation.Txn, default, put.Encode()).Encode()) { Home = 0 };
+        node.Forwarded(2, part.As(KvOperation.Prepare));
+        node.Forwarded(3, stale);
+        Assert.Equal([(1UL, null), (2UL, null), (3UL, null)], node.TakeAnswers().Select(answer => (answer.Number, answer.Response.Error)));
+    }
+
     private static KvRequest ListOf(KvOperation operation, bool keysOnly = false, uint maxRows = 1_000) =>
         new(operation, default, new KvListRequest(HashRange.Full, default, default, 0, maxRows, Limits.Mebi, keysOnly).Encode());
 

@@ -67,11 +67,15 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
 
         // The shard may reach a future revision before the answer, but the worker would have missed its writes.
         bool isFuture = revision > shard.Now;
+
+        // A stale list has not waited for the undecided parts, and those write below the newest revision.
+        bool mayChange = shard.View == 0 && shard.Held != ulong.MaxValue;
 #if MUTANTS
         isFuture &= !Mutants.On(Mutant.ScanPinnedAtFutureRevision);
+        mayChange &= !Mutants.On(Mutant.ScanPinnedBesideUndecidedPart);
         if (Mutants.On(Mutant.PinnedScanMissesHeldRows)) return versions.Pin(ScanOf(asked, covered, revision, countsByBlocks: false));
 #endif
-        if (isFuture) return null;
+        if (isFuture || mayChange) return null;
         shard.WriteHeld();
         return versions.Pin(ScanOf(asked, covered, revision, CountsByBlocks(asked, covered)));
     }

@@ -20,7 +20,7 @@ internal sealed class PinnedScan(ChunkScan scan, IOrderedStore store, ulong epoc
     /// <summary>A worker holds at most this many bytes of values. APPLY reads a larger chunk itself.</summary>
     public const int MaxBytes = Limits.Mebi;
 
-    private readonly Runs _runs = caches.Take();
+    private readonly (int Slot, Runs Runs) _cache = caches.Take(scan.Asked.Start.Span);
     private KvListChunk? _chunk;
     private ReadOnlyMemory<byte> _etcdRows;
 
@@ -39,7 +39,7 @@ internal sealed class PinnedScan(ChunkScan scan, IOrderedStore store, ulong epoc
 #endif
         if (isClosed) return;
         int firstByte = etcdRows?.Length ?? 0;
-        KeyScan keys = new(store, empty, folders: null, _runs);
+        KeyScan keys = new(store, empty, folders: null, _cache.Runs);
         try
         {
             KvListChunk chunk = scan.Run(keys, etcdRows, gauge);
@@ -76,5 +76,5 @@ internal sealed class PinnedScan(ChunkScan scan, IOrderedStore store, ulong epoc
     }
 
     /// <summary>Gives the cache back. APPLY may call this once, after the worker has finished.</summary>
-    public void Release() => caches.Return(_runs);
+    public void Release() => caches.Return(_cache.Slot, _cache.Runs);
 }

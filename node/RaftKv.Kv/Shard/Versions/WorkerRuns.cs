@@ -1,3 +1,5 @@
+using System.Numerics;
+using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 
@@ -7,6 +9,7 @@ namespace RaftKv.Kv;
 /// Lends each <see cref="PinnedScan"/> of a shard a small <see cref="Runs"/> of its own, so that no two threads share a cache. Without one,
 /// a range of overwritten values takes three times as long. Owned by APPLY.
 /// </summary>
+/// <remarks>A range prefers the cache that its first key hashes to, so the caches do not all fill with the same values.</remarks>
 /// <param name="own">APPLY's cache. It gives up the memory of each new one, and keeps at least half.</param>
 /// <param name="cacheBytes">The size of all these caches together.</param>
 internal sealed class WorkerRuns(IOrderedStore store, GroupId group, Runs own, long cacheBytes)
@@ -14,36 +17,55 @@ internal sealed class WorkerRuns(IOrderedStore store, GroupId group, Runs own, l
     /// <summary>No more scans than this may be with workers at once.</summary>
     public const int MaxCaches = 16;
 
-    /// <summary>The cache that came back last is lent first, so a light load keeps few of them warm.</summary>
-    private readonly Stack<Runs> _idle = [];
+    /// <summary>A slot is null before its first use, and while its cache is lent.</summary>
+    private readonly Runs?[] _slots = new Runs?[MaxCaches];
     private long _cacheBytes = cacheBytes;
 
-    /// <summary>The caches that were made. That of an abandoned scan never comes back, so the count has a cap.</summary>
-    private int _made;
+    /// <summary>One bit for each slot that has been used.</summary>
+    private uint _usedSlots;
 
     /// <summary>The size of APPLY's cache, and of those that are not lent.</summary>
-    public long Bytes => own.Bytes + _idle.Sum(static runs => runs.Bytes);
+    public long Bytes => own.Bytes + _slots.Sum(static runs => runs?.Bytes ?? 0);
 
     private long BytesOfEach => _cacheBytes / (2 * MaxCaches);
 
     public void Resize(long bytes)
     {
         _cacheBytes = bytes;
-        own.Resize(bytes - (_made * BytesOfEach));
-        foreach (Runs runs in _idle) runs.Resize(BytesOfEach);
+        own.Resize(bytes - (BitOperations.PopCount(_usedSlots) * BytesOfEach));
+        foreach (Runs? runs in _slots) runs?.Resize(BytesOfEach);
     }
 
-    public Runs Take()
+    public (int Slot, Runs Runs) Take(ReadOnlySpan<byte> firstKey)
     {
-        if (_idle.TryPop(out Runs? runs)) return runs;
-        _made = Math.Min(_made + 1, MaxCaches);
-        Resize(_cacheBytes);
-        return new Runs(store, group, BytesOfEach);
+        int slot = FreeSlotFrom((int)(XxHash64.Hash(firstKey) % MaxCaches));
+        Runs runs = _slots[slot] ?? Make(slot);
+        _slots[slot] = null;
+        return (slot, runs);
     }
 
-    public void Return(Runs runs)
+    public void Return(int slot, Runs runs)
     {
         runs.Resize(BytesOfEach);
-        _idle.Push(runs);
+        _slots[slot] = runs;
+    }
+
+    /// <summary>If no slot is free, abandoned scans have kept their caches, and the preferred slot gets a new one.</summary>
+    private int FreeSlotFrom(int preferred)
+    {
+        for (int tried = 0; tried < MaxCaches; tried++)
+        {
+            int slot = (preferred + tried) % MaxCaches;
+            if (_slots[slot] is not null || (_usedSlots & (1U << slot)) == 0) return slot;
+        }
+
+        return preferred;
+    }
+
+    private Runs Make(int slot)
+    {
+        _usedSlots |= 1U << slot;
+        Resize(_cacheBytes);
+        return new Runs(store, group, BytesOfEach);
     }
 }
