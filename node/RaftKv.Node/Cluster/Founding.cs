@@ -154,8 +154,8 @@ internal sealed class Founding(string name, FounderState own, bool isFounder = t
         if (state.ClusterId != own.ClusterId) return $"{who} has another --cluster-token, or other names in --initial-cluster";
         if (!state.IsEmpty && OwnDiskBy(reply) is null)
         {
-            return $"{who} runs the cluster already, and does not know this disk: start this node with --join, "
-                + "or, if it has never run, with --wait-for-founders false";
+            return $"{who} runs the cluster already, and does not know this disk. If this node has never run, start it with "
+                + "--wait-for-founders false; otherwise with --join";
         }
 
         if (state.MapDigest != own.MapDigest) return OtherMap(reply);
