@@ -40,7 +40,7 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
     /// <summary>The other half of the cores is for the pumps and the stores.</summary>
     public int SocketLoops => Math.Clamp(Processors / 2, 1, 8);
 
-    /// <summary>How many ranges may run beside APPLY. With fewer than eight cores, they would take those of the pumps and sockets.</summary>
+    /// <summary>How many ranges may run beside APPLY. On fewer than eight cores, they would displace the pumps and sockets.</summary>
     public int WorkerScans => Processors < 8 ? 0 : Math.Min(Processors, Memory.WorkerScans);
 
     /// <summary>For the client port. The peer port has one.</summary>

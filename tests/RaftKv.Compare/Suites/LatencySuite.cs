@@ -42,7 +42,8 @@ internal static class LatencySuite
         }
 
         string title = $"one caller over gRPC beside {LatencyLoad.WritesPerSecond(roundTrip):0.#} puts/s, {settings.Nodes} nodes, "
-            + $"{settings.ShardsText} of {settings.Replicas} replicas, {roundTrip.TotalMilliseconds} ms round trip; mean of the nodes' medians";
+            + $"{settings.ShardsText} of {settings.Replicas} replicas, {roundTrip.TotalMilliseconds} ms round trip; "
+            + "mean of the nodes' medians";
         BenchOutput output = Report(title, roundTrip, [.. all.Select(one => (one.Cluster.Name, one.Rounds))]);
         IEnumerable<FigureOutput> placement = all.Where(one => one.Cluster != etcd).Select(one =>
             new FigureOutput("most shards that one node leads", one.Cluster.Name, SpreadOutput.Of(one.MostShardsLed)));
