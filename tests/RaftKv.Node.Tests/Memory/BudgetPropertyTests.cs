@@ -53,7 +53,10 @@ public sealed class BudgetPropertyTests
         NodeProcess.HostOptionsOf(options, new DiskIdentity(1, new NodeId(2), 3, "n1", default), 4);
 
     /// <summary>The numbers are found by reflection, so that a new budget is covered too.</summary>
-    /// <remarks>The planned streams are no limit. A node whose caches can lend more needs fewer of them.</remarks>
+    /// <remarks>
+    /// The planned streams are no limit: a node whose caches can lend more needs fewer of them. Nor are the scans on workers, because
+    /// APPLY runs the others itself.
+    /// </remarks>
     private static Dictionary<string, long> BudgetsOf(long memory, int valueBytes)
     {
         NodeOptions options = OptionsOf(memory, valueBytes);
@@ -62,7 +65,7 @@ public sealed class BudgetPropertyTests
             from owner in owners
             from property in owner.GetType().GetProperties()
             let size = property.GetValue(owner) switch { int count => count, long bytes => bytes, _ => -1 }
-            where size >= 0 && property.Name != nameof(MemoryPlan.PlannedStreams)
+            where size >= 0 && property.Name is not (nameof(MemoryPlan.PlannedStreams) or nameof(MemoryPlan.WorkerScans))
             select KeyValuePair.Create($"{owner.GetType().Name}.{property.Name}", size));
     }
 }
