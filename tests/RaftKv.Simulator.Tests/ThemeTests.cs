@@ -35,6 +35,11 @@ public sealed class ThemeTests
             Check(theme, world.Seed);
     }
 
+    /// <summary>In this world, four of five nodes are removed while they are cut off, and all of them return.</summary>
+    [Fact, Trait("Stage", "long")]
+    public void Removed_nodes_that_return_keep_their_replicas_until_they_are_undrained() =>
+        Check(nameof(SimTheme.Installers), seed: 42, seconds: 60);
+
     [Fact]
     public void Worlds_with_zones_reach_the_answers_of_neighbours_and_follower_commits_among_many_voters()
     {
@@ -55,10 +60,10 @@ public sealed class ThemeTests
         Assert.True(counts is { Compactions: > 0, Sweeps: > 0, Splits: > 0, Merges: > 0, Closings: > 0 }, $"{counts}");
     }
 
-    private static void Check(string theme, ulong seed)
+    private static void Check(string theme, ulong seed, int seconds = 12)
     {
-        (SimResult? result, Exception? failure) = Runs.TryRun(seed, seconds: 12, null, Enum.Parse<SimTheme>(theme));
-        Assert.True(failure is null, $"seed {seed} of {theme}, 12 seconds: {failure}");
+        (SimResult? result, Exception? failure) = Runs.TryRun(seed, seconds, null, Enum.Parse<SimTheme>(theme));
+        Assert.True(failure is null, $"seed {seed} of {theme}, {seconds} seconds: {failure}");
         if (theme == nameof(SimTheme.Quotas) && seed == 1)
             Assert.True(result!.QuotaRefusals > 0, "No quota has refused a write.");
     }

@@ -165,11 +165,28 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
         return new Command(random.Chance(500_000) ? CommandKind.Drain : CommandKind.Remove) { Node = Any([.. State.Members])!.Name };
     }
 
+    /// <summary>Installers never take a removal back, unless none can end without a further machine, which a world does not have.</summary>
     private Command? Undrain() =>
-        !world.Options.ChangesMembers
+        (!world.Options.ChangesMembers || State.Members.All(node => node.State == NodeState.Active || WaitsForSuccessor(node)))
         && Any([.. State.Members.Where(node => node.State != NodeState.Active && world.NodeOf(node.Id) != world.Dead)]) is { } emptied
             ? new Command(CommandKind.Undrain) { Node = emptied.Name }
             : null;
+
+    /// <summary>
+    /// A node that returns after it was removed as lost keeps its replicas while too few nodes are active. It waits for good if all of
+    /// those already vote in one of its shards, and are no majority there, so that it cannot be released either.
+    /// </summary>
+    private bool WaitsForSuccessor(NodeRecord node)
+    {
+        NodeRecord[] active = [.. State.Members.Where(static other => other.State == NodeState.Active)];
+        return node is { State: NodeState.Removing, IsReleased: false }
+            && active.Length < State.Settings.Replicas
+            && State.Open.All(static open => !open.IsOnShard)
+            && State.Shards.Values.Any(NeedsNode);
+
+        bool NeedsNode(ShardRecord shard) =>
+            shard.VotesOn(node.Id) && active.Length < shard.Members.Incoming.Majority && active.All(other => shard.VotesOn(other.Id));
+    }
 
     private void Ask(Command command, Action<CommandResult> onDone) =>
         Any([.. world.Nodes.Where(node => node.IsRunning)])
