@@ -40,6 +40,8 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
 
     public IEnumerable<ClusterOperation> Operations => _operations.Values;
 
+    public bool HasBegunToRemove(SimNode node) => Operations.Any(one => one.Kind == OperationKind.Remove && one.From == node.Id);
+
     public void OnFrame(SimNode from, SimNode to, FrameKind kind)
     {
         if (kind != FrameKind.NodeHeartbeat)

@@ -174,18 +174,20 @@ internal sealed class WatchClient(World world, CoordinationOracle oracle, SplitM
             watch.Last = note.Revision;
             if (note.End is not { } end)
                 continue;
-            bool isRight =
-                end.Error == ErrorCode.RevisionCompacted
-                    ? end.ResumeAt > note.Revision + 1 && end.ResumeAt <= Math.Max(world.Safety.Compacted, world.Since) + 1
-                    : end.ResumeAt == note.Revision + 1
-                        && (
-                            end.Error == ErrorCode.NoLeader || end.Error == ErrorCode.ShuttingDown
-                                ? watch.Query.NeedsLeader
-                                : watch.Query.Keys.Hash is null && !world.Options.HasSequence
-                        );
-            Invariant.Holds(isRight, $"a watcher at {note.Revision} is cancelled with {end}");
+            Invariant.Holds(IsRight(end, watch.Query, note.Revision), $"a watcher at {note.Revision} is cancelled with {end}");
             (watch.Last, watch.IsOpen) = (end.ResumeAt - 1, false);
         }
+    }
+
+    private bool IsRight(WatchEnd end, WatchQuery query, ulong revision)
+    {
+        if (end.Error == ErrorCode.RevisionCompacted)
+            return end.ResumeAt > revision + 1 && end.ResumeAt <= Math.Max(world.Safety.Compacted, world.Since) + 1;
+        if (end.ResumeAt != revision + 1)
+            return false;
+        if (end.Error == ErrorCode.ShuttingDown)
+            return query.NeedsLeader && world.Cluster!.HasBegunToRemove(_link!.Value.Node);
+        return end.Error == ErrorCode.NoLeader ? query.NeedsLeader : query.Keys.Hash is null && !world.Options.HasSequence;
     }
 
     private sealed class Watch(long id, WatchQuery query)
