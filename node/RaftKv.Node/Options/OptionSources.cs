@@ -54,7 +54,7 @@ internal static class OptionSources
         bool startsNode = false;
         root.SetAction(_ => startsNode = true);
         ParseResult result = root.Parse(arguments);
-        string? advice = result.UnmatchedTokens.Select(AdviceFor).OfType<string>().FirstOrDefault();
+        string? advice = result.UnmatchedTokens.Select(token => AdviceFor(token, flags.Keys)).OfType<string>().FirstOrDefault();
         if (advice is not null)
             throw new OptionException(advice);
         if (result.Errors.Count > 0)
@@ -96,12 +96,12 @@ internal static class OptionSources
     }
 
     /// <summary>Says what to write instead of a flag of etcd or a misspelt flag. Returns null for any other unknown argument.</summary>
-    private static string? AdviceFor(string argument)
+    private static string? AdviceFor(string argument, IEnumerable<OptionName> known)
     {
         if (EtcdCommand.AdviceFor(argument) is { } advice)
             return advice;
         string typed = argument.Split('=')[0];
-        string? meant = EditDistance.Nearest(typed, OptionTable.All.Append(OptionTable.ConfigFile).Select(static name => name.Flag));
+        string? meant = EditDistance.Nearest(typed, known.Select(static name => name.Flag));
         return meant is null ? null : $"there is no option {ShownCertificate.Printable(typed)}; did you mean {meant}?";
     }
 
@@ -119,7 +119,7 @@ internal static class OptionSources
             {
                 OptionName name = OptionTable.All.FirstOrDefault(name =>
                     string.Equals(name.Name, member.Name, StringComparison.OrdinalIgnoreCase)
-                ) ?? throw new OptionException($"--config {path}: there is no option '{member.Name}'");
+                ) ?? throw new OptionException($"--config {path}: {NoSuchMember(member.Name)}");
                 if (!seen.Add(name.Name))
                     throw new OptionException($"--config {path}: '{member.Name}' is given twice");
                 if (member.Value.ValueKind == JsonValueKind.Null)
@@ -140,6 +140,12 @@ internal static class OptionSources
             string place = $"line {wrong.LineNumber + 1}, byte {wrong.BytePositionInLine + 1}";
             throw new OptionException($"--config {path}: no JSON in {place}: {wrong.Message.Split(" LineNumber:")[0].TrimEnd('.')}");
         }
+    }
+
+    private static string NoSuchMember(string typed)
+    {
+        string? meant = EditDistance.Nearest(typed, OptionTable.All.Select(static name => name.Name));
+        return $"there is no option '{ShownCertificate.Printable(typed)}'" + (meant is null ? "" : $"; did you mean '{meant}'?");
     }
 
     /// <summary>

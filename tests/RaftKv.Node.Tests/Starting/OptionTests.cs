@@ -313,6 +313,7 @@ public sealed class OptionTests : IDisposable
     [Theory]
     [InlineData("""{ "tick-ms": 1, "tick-ms": 2 }""", "'tick-ms' is given twice")]
     [InlineData("""{ "colour": "red" }""", "no option 'colour'")]
+    [InlineData("""{ "tlsdir": "/etc/tls" }""", "no option 'tlsdir'; did you mean 'tls-dir'?")]
     [InlineData("""[1]""", "not a JSON object")]
     [InlineData("""{ "name": ["n1"] }""", "'name' is neither text nor a number")]
     [InlineData("""{ "initial-shards": """, "--config")]
