@@ -139,17 +139,19 @@ internal sealed record HttpAttempt(
     private static RequestError ErrorOf(ClientEndpoint endpoint, HttpResponseMessage answer, byte[] body, ProblemDocument? problem)
     {
         int status = (int)answer.StatusCode;
-        string detail = problem?.Detail
-            ?? problem?.Title
-            ?? $"answers {status}{(TryReadLine(answer, body) is { } line ? $": {line}" : " and nothing that RaftKv would")}";
+        string detail = problem?.Detail ?? problem?.Title ?? Describe(answer, body, withoutLine: " and nothing that RaftKv would");
         return new RequestError(problem?.Code ?? RequestError.NotRaftKv, status, detail, endpoint) { Operation = problem?.Operation };
     }
+
+    /// <summary>Describes an answer by its status, followed by its line of text or else by <paramref name="withoutLine"/>.</summary>
+    public static string Describe(HttpResponseMessage answer, byte[] body, string withoutLine = "") =>
+        $"answers {(int)answer.StatusCode}" + (TryReadLine(answer, body) is { } line ? $": {line}" : withoutLine);
 
     /// <summary>
     /// Returns the body if it is one short line of plain text, and null otherwise. For example, a node's peer port answers with a line that
     /// names the client port.
     /// </summary>
-    public static string? TryReadLine(HttpResponseMessage answer, byte[] body)
+    private static string? TryReadLine(HttpResponseMessage answer, byte[] body)
     {
         if (answer.Content.Headers.ContentType?.MediaType != "text/plain" || body.Length > MaxLineBytes)
             return null;

@@ -120,8 +120,7 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
         bool isDenied = answer.StatusCode is HttpStatusCode.Unauthorized or HttpStatusCode.Forbidden;
         bool isExplained =
             isAlwaysExplained || isDenied || answer.StatusCode is HttpStatusCode.BadRequest or HttpStatusCode.TooManyRequests;
-        string said = HttpAttempt.TryReadLine(answer, content) is { } line ? $": {line}" : "";
-        string why = isExplained && problem?.Detail is { } detail ? detail : $"/{path} answers {(int)answer.StatusCode}{said}";
+        string why = isExplained && problem?.Detail is { } detail ? detail : $"/{path} {HttpAttempt.Describe(answer, content)}";
         RequestError refusal = new(problem?.Code ?? RequestError.NotRaftKv, (int)answer.StatusCode, why, node);
         bool mayBeApplied =
             body is not null && answer.StatusCode >= HttpStatusCode.InternalServerError && problem?.Outcome != "not-applied";
