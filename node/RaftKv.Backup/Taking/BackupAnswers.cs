@@ -46,7 +46,7 @@ public sealed class BackupAnswers(
         }
 
         if (state.Version < Feature.Backups.Version)
-            throw new BackupRefusedException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with backups");
+            throw new BackupRefusedException(ErrorCode.UpgradeUnfinished, state.WhyTooEarly("backups"));
         uint maxBytes = asked.Topic == BackupTopic.Changes ? BackupQuestion.MostBytesOfChanges : BackupQuestion.MostBytes;
         asked = asked with { MaxBytes = Math.Min(asked.MaxBytes, maxBytes) };
 

@@ -207,12 +207,9 @@ public sealed record CommandResult(ErrorCode? Error, string Detail = "", Cluster
     /// <summary>Which of etcd's own errors describes a refused change of members, if any.</summary>
     public MemberRefusal MemberRefusal { get; init; }
 
-    /// <summary>
-    /// Refuses a feature that needs a newer cluster version. If the cluster is still bootstrapping, the refusal names the members that it
-    /// waits for, instead of <paramref name="detail"/>.
-    /// </summary>
-    internal static CommandResult TooEarly(ClusterState state, string detail) =>
-        new(ErrorCode.UpgradeUnfinished, state.BootstrapObstacle ?? detail);
+    /// <summary>Refuses a feature that needs a later cluster version.</summary>
+    internal static CommandResult TooEarly(ClusterState state, string feature) =>
+        new(ErrorCode.UpgradeUnfinished, state.WhyTooEarly(feature));
 
     internal void Write(ByteWriter writer)
     {

@@ -61,7 +61,7 @@ public sealed partial class Decision
         if (mayBeRepeated && State.Operations.FirstOrDefault(known => known.RequestId == _requestId) is { } first)
             return Accepted(first);
         if (State.Version < Feature.Controller.Version)
-            return new CommandResult(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with the controller");
+            return CommandResult.TooEarly(State, "the controller");
 
         return command.Kind switch
         {
@@ -187,7 +187,7 @@ public sealed partial class Decision
             return new(ErrorCode.BadArgument, $"the number of shards is {count}, and must be 2 to {SplitUp.MaxShards}");
         bool isUpgraded = State.Version >= Feature.Growth.Version;
         if (!isUpgraded)
-            return CommandResult.TooEarly(State, "shards can be split up to a number once the upgrade to 1.5 is final");
+            return CommandResult.TooEarly(State, "a split up to a number of shards");
         if (State.OpenResizing() is { } first)
             return first.Kind == OperationKind.SplitUp && first.ShardCount == count ? Accepted(first) : BusyResizing(first);
         if (State.Open.FirstOrDefault(static open => open.Kind == OperationKind.Merge) is { } merge)
@@ -294,9 +294,9 @@ public sealed partial class Decision
             // bootstrapped or restored with it, and so already stores it.
             bool isStored = setting == Setting.FirstSplit && State.Settings.IsFirstSplitAutomatic;
             if (State.Version < ClusterSettings.VersionOf(setting) && !isStored)
-                return CommandResult.TooEarly(State, $"not every node is known to run a release with the setting {name}");
+                return CommandResult.TooEarly(State, $"the setting {name}");
             if (isAll && !State.CanStoreAllReplicas())
-                return CommandResult.TooEarly(State, "replicas=all can be set once the upgrade to 1.5 is final");
+                return CommandResult.TooEarly(State, "replicas=all");
 
             // AllReplicas is true if an operator has chosen all, false if an operator has chosen a number, and null if none has chosen.
             if (setting == Setting.Replicas && !isByOperator && settings.AllReplicas == false)
@@ -379,7 +379,7 @@ public sealed partial class Decision
     private CommandResult SetAlarm(Alarm alarm, bool isRaised)
     {
         if (State.Version < Feature.Alarms.Version)
-            return new CommandResult(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with alarms");
+            return CommandResult.TooEarly(State, "alarms");
         if (State.Alarms.Contains(alarm) == isRaised)
             return Accepted(null);
         if (isRaised && State.Alarms.Count >= Alarm.MaxRaised)
@@ -399,7 +399,7 @@ public sealed partial class Decision
     private CommandResult OnCompared(GroupId id, Func<ShardRecord, CommandResult> decide)
     {
         if (State.Version < Feature.ReplicaChecks.Version)
-            return new CommandResult(ErrorCode.UpgradeUnfinished, "not every node is known to run a release that compares replicas");
+            return CommandResult.TooEarly(State, "the comparison of replicas");
         if (id.IsController)
             return Refused("shard 0 is the controller, and its replicas are not compared");
 

@@ -13,7 +13,7 @@ internal static class Merges
     public static CommandResult? RefusalOf(ClusterState state)
     {
         if (state.Version < Feature.Merges.Version)
-            return CommandResult.TooEarly(state, "shards can merge once the upgrade to 1.3 is final");
+            return CommandResult.TooEarly(state, "merges");
 
         if (state.DataShards <= ClusterState.MinShardsAfterMerge)
             return Refused(

@@ -56,7 +56,7 @@ public sealed class MemberChanges(ClusterView view, ClusterChange change, Func<s
 
         bool isUpgraded = State.Version >= Feature.Members.Version;
         if (!isUpgraded)
-            return CommandResult.TooEarly(State, "members can be added and changed once the upgrade to 1.4 is final");
+            return CommandResult.TooEarly(State, "the calls that add and change members");
         if (asked.Addresses.Any(address => IsTaken(address, except: asked.Id)))
             return s_urlTaken;
         return command.Kind switch

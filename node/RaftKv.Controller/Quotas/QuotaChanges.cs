@@ -17,7 +17,7 @@ public static class QuotaChanges
         // quotas before its upgrade is final. No earlier release can read its state anyway, so it may change them.
         bool isUpgraded = state.Version >= Feature.Quotas.Version || state.Settings.Quotas.Count > 0;
         if (!isUpgraded)
-            return CommandResult.TooEarly(state, "quotas can be set once the upgrade to 1.4 is final");
+            return CommandResult.TooEarly(state, "quotas");
         QuotaSet quotas = state.Settings.Quotas;
         Quota asked = command.Quota!;
         if (quotas.Find(asked.Prefix) is not null)

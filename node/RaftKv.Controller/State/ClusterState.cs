@@ -95,16 +95,6 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// </summary>
     public bool IsBootstrapping => Version == Feature.Sequence.Version && Members.Any(static node => node.Facts.DiskId == 0);
 
-    /// <summary>Names the members that keep a new cluster at its first version, and so without newer features. Null if none does.</summary>
-    public string? BootstrapObstacle =>
-        IsBootstrapping
-            ? "this is unavailable until all initial members have started, or down-after has passed; the cluster has not heard from "
-                + string.Join(
-                    ", ",
-                    Members.Where(static node => node.Facts.DiskId == 0).Select(static node => node.Name).Order(StringComparer.Ordinal)
-                )
-            : null;
-
     /// <summary>
     /// The limit in force on how much one log entry may read and write. The setting counts only from the version that can enforce it,
     /// because a restored cluster has the setting before it has that version.
@@ -168,6 +158,19 @@ public sealed record ClusterState(ClusterSettings Settings)
             Since = map is { Revisions: RevisionScope.Cluster, Shards.Length: > 1 } ? 0 : null,
         };
         return empty.With(new ClusterChange(0) { Nodes = nodes, Shards = shards }, 0);
+    }
+
+    /// <summary>
+    /// Says what a feature waits for that needs a later cluster version: the end of an upgrade, or the members that keep a new cluster at
+    /// its first version.
+    /// </summary>
+    public string WhyTooEarly(string feature)
+    {
+        if (!IsBootstrapping)
+            return $"{feature} cannot be used until the cluster's upgrade is final";
+        var unheard = Members.Where(static node => node.Facts.DiskId == 0).Select(static node => node.Name).Order(StringComparer.Ordinal);
+        return "this is unavailable until all initial members have started, or down-after has passed; the cluster has not heard from "
+            + string.Join(", ", unheard);
     }
 
     /// <summary>How many voters shard 0 should have in a cluster of this many nodes.</summary>

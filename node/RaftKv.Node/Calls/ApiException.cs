@@ -37,12 +37,8 @@ internal sealed class ApiException(ErrorCode error, string detail, long? limit =
 
     public static ApiException Of(AccessRefusedException refused) => new(refused.Error, refused.Message) { Refusal = refused.Refusal };
 
-    /// <summary>
-    /// Refuses a feature that needs a later cluster version. If the cluster is new and is kept at its first version by members that are
-    /// still missing, the message names those members instead of giving <paramref name="detail"/>.
-    /// </summary>
-    public static ApiException TooEarly(ClusterState state, string detail) =>
-        new(ErrorCode.UpgradeUnfinished, state.BootstrapObstacle ?? detail);
+    /// <summary>Refuses a feature that needs a later cluster version.</summary>
+    public static ApiException TooEarly(ClusterState state, string feature) => new(ErrorCode.UpgradeUnfinished, state.WhyTooEarly(feature));
 
     public static KvResponse ThrowIfFailed(KvResponse answer) =>
         answer.Error is { } error ? throw new ApiException(error, answer.Detail, answer.Exceeded?.Limit, answer.Exceeded?.Actual) : answer;

@@ -126,7 +126,7 @@ internal sealed class Administration(
         // The settings from HistoryMillis on came with a later release than the others, so they need a higher cluster version.
         bool needsUpgrade = command.Settings.Any(one => one.Setting >= Setting.HistoryMillis);
         if (needsUpgrade && !await IsUpgradedAsync(leftMillis, needsAnswer: true))
-            throw new ApiException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with the settings of history");
+            throw ApiException.TooEarly(controller.State, "this setting");
         command = command with { ReplicatesEverywhere = options.ReplicatesEverywhere };
 
         // Trust declares which replica is right after a comparison has found that they differ.
@@ -191,7 +191,7 @@ internal sealed class Administration(
         if (!await IsUpgradedAsync(caller.TimeoutMillis, needsAnswer: false))
         {
             if (isRaised)
-                throw new ApiException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with alarms");
+                throw ApiException.TooEarly(controller.State, "alarms");
             return false;
         }
 
@@ -318,7 +318,7 @@ internal sealed class Administration(
     private async Task ExpectReplicaComparisonsAsync(int timeoutMillis)
     {
         if (!await IsUpgradedAsync(timeoutMillis, needsAnswer: true))
-            throw new ApiException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release that compares replicas");
+            throw ApiException.TooEarly(controller.State, "the comparison of replicas");
     }
 
     /// <summary>

@@ -37,7 +37,7 @@ internal sealed class StorageUse(RequestDispatcher dispatcher, Access access, Co
         const string Activity = "measuring the use of a prefix";
         access.Check(caller, AccessAction.Use, ReadOf(tree.Rule.Prefix));
         if (!await controller.HasVersionAsync(Feature.Quotas.Version, caller.RemainingMillis / 2))
-            throw ApiException.TooEarly(controller.State, "the use of a prefix can be measured once the upgrade to 1.4 is final");
+            throw ApiException.TooEarly(controller.State, "the measurement of prefixes");
         ByteString user = ByteString.CopyFromUtf8(caller.Identity.Grants?.User.Name ?? "");
 
         // A scan waits for two turns: first among the scans of its user, and then among all scans of the node.

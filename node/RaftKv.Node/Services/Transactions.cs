@@ -32,7 +32,7 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         if (txn.ComparesPrefix)
         {
             if (!await controller.HasVersionAsync(Feature.PrefixComparisons.Version, caller.RemainingMillis / 2))
-                throw ApiException.TooEarly(controller.State, "a transaction can compare a prefix once the upgrade to 1.3 is final");
+                throw ApiException.TooEarly(controller.State, "the comparison of a prefix");
             var prefixes = txn.Compare.Where(static one => one.IsOfPrefix).DistinctBy(static one => ByteString.CopyFrom(one.Key.Span));
             if (PaysForReads(caller) && CrossShardRefusalOf(txn) is null)
                 await ChargeComparedKeysAsync(caller, prefixes.Select(static compare => compare.Keys));
@@ -166,12 +166,7 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
     private async Task AdmitLongAsync(Caller caller, Footprint keys)
     {
         if (!await controller.HasVersionAsync(Feature.EntryLimit.Version, caller.RemainingMillis / 2))
-        {
-            throw ApiException.TooEarly(
-                controller.State,
-                $"--max-txn-ops counts as {EtcdTxn.MaxOperations} until the upgrade to 1.4 is final"
-            );
-        }
+            throw ApiException.TooEarly(controller.State, $"a --max-txn-ops above {EtcdTxn.MaxOperations}");
 
         int ranges = keys.Ranges().Count(static range => range.Hash is null);
         int count = shards.Map.Shards.Length;

@@ -383,7 +383,7 @@ internal sealed class Users(
             return;
         access.Demand(caller, AccessAction.Administer);
         if (!await controller.HasVersionAsync(version, caller.RemainingMillis / 2))
-            throw ApiException.TooEarly(controller.State, $"{feature} cannot be used until the cluster's upgrade is final");
+            throw ApiException.TooEarly(controller.State, feature);
     }
 
     /// <summary>
