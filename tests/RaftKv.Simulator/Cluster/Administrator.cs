@@ -185,7 +185,10 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
             && State.Shards.Values.Any(NeedsNode);
 
         bool NeedsNode(ShardRecord shard) =>
-            shard.VotesOn(node.Id) && active.Length < shard.Members.Incoming.Majority && active.All(other => shard.VotesOn(other.Id));
+            shard.VotesOn(node.Id)
+            && shard.Voters.Length <= State.WantedVoters(shard.Id)
+            && active.Length < shard.Members.Incoming.Majority
+            && active.All(other => shard.VotesOn(other.Id));
     }
 
     private void Ask(Command command, Action<CommandResult> onDone) =>
