@@ -117,8 +117,21 @@ public sealed class FullDiskRemedyTests
                     const int MissingMebibytes = 32;
                     _disks[node].Leave(FloorMebibytes - MissingMebibytes);
                     long mostFreeMebibytes = VolumeMebibytes - (_disks[node].BallastBytes >> 20) - StoredMebibytes;
-                    return mostFreeMebibytes < FloorMebibytes && await IsFullAsync(node);
+                    if (mostFreeMebibytes < FloorMebibytes)
+                        return await IsFullAsync(node);
+                    await AdvanceLogAsync(node);
+                    return false;
                 })));
+
+    /// <summary>
+    /// An idle node keeps the spare segments of its Raft log until it begins or frees a segment. Deletes reach the log although the disk is
+    /// full, so this sends about a MiB of them, for keys that do not exist.
+    /// </summary>
+    private static async Task AdvanceLogAsync(NodeUnderTest node)
+    {
+        var operations = Enumerable.Range(0, 256).Select(key => new { op = "delete", key = $"absent-{key}".PadRight(4_000, '-') });
+        await node.DoAsync("POST /v1/batch", JsonSerializer.Serialize(new { operations }));
+    }
 
     /// <summary>Offers more than the full disks could hold.</summary>
     private async Task ExpectRefusalsAsync(NodeUnderTest[] full)
