@@ -216,10 +216,11 @@ internal sealed record OperationInfo(OperationKind Kind, Release Since, Action<K
     /// <remarks>Even Resolve is refused, because its transaction may belong to the shard that has taken over the source's hashes.</remarks>
     public static bool PassesSeal(KvOperation operation) => operation is KvOperation.Merge or KvOperation.Check or KvOperation.KeepRevision;
 
-    /// <summary>Tells whether the operation is a read that may visit many keys.</summary>
-    public static bool Scans(KvOperation operation) => operation is KvOperation.List or KvOperation.EtcdList or KvOperation.Usage;
+    /// <summary>Tells whether the operation is a read that may visit many keys or leases.</summary>
+    public static bool Scans(KvOperation operation) =>
+        operation is KvOperation.List or KvOperation.EtcdList or KvOperation.Usage or KvOperation.ListLeases;
 
-    /// <summary>Tells whether the operation is a read that is usually small, but may return many keys or leases.</summary>
+    /// <summary>Tells whether the operation is a read that is usually small, but may return many keys.</summary>
     public static bool ReadsSeveralKeys(KvOperation operation) =>
         operation
             is KvOperation.Evaluate
@@ -227,7 +228,6 @@ internal sealed record OperationInfo(OperationKind Kind, Release Since, Action<K
                 or KvOperation.ReadTxn
                 or KvOperation.GetMany
                 or KvOperation.ReadLease
-                or KvOperation.ListLeases
                 or KvOperation.ListAttached;
 
     private static OperationInfo? RowOf(KvOperation operation) =>

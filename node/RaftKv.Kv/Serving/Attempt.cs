@@ -83,8 +83,8 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     /// </summary>
     public bool IsScan => OperationInfo.Scans(Operation) || (Context.GaugedReads > 0 && OperationInfo.ReadsSeveralKeys(Operation));
 
-    /// <summary>Whether the read is usually small, but may include ranges. It is overtaken only while such reads pass many keys.</summary>
-    public bool MayScan => Operation is KvOperation.Evaluate or KvOperation.EtcdRead or KvOperation.ReadTxn;
+    /// <summary>Whether the read is usually small, but may be large. It is overtaken only while such reads pass many keys.</summary>
+    public bool MayScan => OperationInfo.ReadsSeveralKeys(Operation);
 
     /// <summary>The most bytes of keys and values that a write's result may hold, if the caller can read them afterwards instead.</summary>
     public virtual long? MaxResultBytes => null;
