@@ -48,7 +48,10 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
                     Value = page.Encode(),
                 }
                 : AfterSplit(state),
-            KvOperation.ReadLease or KvOperation.ListLeases or KvOperation.ListAttached => ServeLeases(state, asked, timeMillis),
+            KvOperation.ReadLease or KvOperation.ListLeases or KvOperation.ListAttached => Describe(
+                state.Applied,
+                state.ReadLeases(asked, timeMillis)
+            ),
             KvOperation.Recall => state.RecallTxn(asked) is { } first
                 ? Describe(state.Applied, first)
                 : At(state.Applied, state.Meta.Epoch),
@@ -166,7 +169,7 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
     /// <summary>Serves as many gets as fit the budget of bytes. The caller asks again for the others.</summary>
     private KvResponse ServeMany(KvStateMachine state, KvGets gets, long? ageMicros)
     {
-        state.CountVisited(gets.Gets.Length);
+        state.OnBatchOfGets(gets.Gets.Length);
         KvResponse place = At(state.Applied, state.Meta.Epoch);
         List<KvResponse> items = [];
         long budget = gets.MaxValueBytes;
@@ -183,14 +186,6 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
         {
             Items = [.. items],
         };
-    }
-
-    private KvResponse ServeLeases(KvStateMachine state, in KvRequest asked, ulong timeMillis)
-    {
-        EtcdApplied read = state.ReadLeases(asked, timeMillis);
-        if (read.Leases is { } answer)
-            state.CountVisited(answer.Leases.Count + answer.Keys.Count);
-        return Describe(state.Applied, read);
     }
 
     /// <summary>

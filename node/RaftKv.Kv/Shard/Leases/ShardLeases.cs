@@ -55,6 +55,9 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     /// <summary>The shard time at which <see cref="TakeDue"/> next has work, or null if it has none.</summary>
     public ulong? NextMillis => _table.NextMillis;
 
+    /// <summary>How many rows the lists of leases have visited, including guest rows, which they skip.</summary>
+    public long Steps { get; private set; }
+
     public LeaseTable Table => _table;
 
     /// <summary>The revisions at which leases last ended here, which make older tickets invalid.</summary>
@@ -536,6 +539,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         using IOrderedCursor cursor = shard.OpenCursor(RowLayout.LeaseTag);
         for (cursor.Seek(RowLayout.LeaseKey(_key, last)); cursor.IsValid && leases.Count < LeaseRequest.MaxLeases; cursor.Next())
         {
+            Steps++;
             long id = RowLayout.LeaseOf(cursor.Key);
             if (id != last && Find(id) is { } lease)
                 leases.Add(StateOf(id, lease, nowMillis));
