@@ -29,7 +29,7 @@ internal sealed class RangeCheck(ShardBatch shard, VersionStore versions, ShardL
 
         // Only if the ranges of all branches together are too large is it worth finding out which of them the write would read.
         LimitExceeded? exceeded = null;
-        if (ExceededBy(parsed.Footprint.Ranges()) is not null)
+        if (ExceededBy(parsed.Footprint.Ranges()) is not null && !HasPreparedWriteIn(parsed.Footprint))
         {
             exceeded = parsed.Etcd is { } etcd
                 ? ExceededOnPath(etcd)
@@ -55,11 +55,6 @@ internal sealed class RangeCheck(ShardBatch shard, VersionStore versions, ShardL
         // A sealed shard is being merged into its neighbour, and takes no writes.
         if (shard.Merge.IsSealed)
             return false;
-
-        // A prepared transaction that writes in one of the ranges may already have committed the deletion of its keys. It may also be this
-        // very write, whose repeated Prepare must get the same answer as before.
-        if (parts.All.Any(prepared => parsed.Footprint.Ranges().Any(range => !range.IsOneKey && prepared.Locks.Writes(range))))
-            return false;
         if (write.Part is { } part)
         {
             // In a cross-shard transaction with comparisons, other shards may decide which branch runs, unless this shard runs the whole
@@ -73,6 +68,14 @@ internal sealed class RangeCheck(ShardBatch shard, VersionStore versions, ShardL
             return false;
         return parsed.Txn is not { } txn || !idempotency.MayDecide(txn.SmallestKey, write.Request, item: 0);
     }
+
+    /// <summary>
+    /// A prepared transaction that writes in one of the ranges may already have committed the deletion of its keys. It may also be this
+    /// very write, whose repeated Prepare must get the same answer as before. Under overload there are hundreds of parts to compare, so
+    /// this is asked only of ranges that are too large.
+    /// </summary>
+    private bool HasPreparedWriteIn(Footprint footprint) =>
+        footprint.Ranges().Any(range => !range.IsOneKey && parts.All.Any(prepared => prepared.Locks.Writes(range)));
 
     /// <summary>Checks the comparisons of an etcd transaction, and then the ranges of the branches that they choose.</summary>
     private LimitExceeded? ExceededOnPath(TxnRequest txn)
