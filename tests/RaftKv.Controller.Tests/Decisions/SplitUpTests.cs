@@ -66,7 +66,7 @@ public sealed class SplitUpTests
     [InlineData(1, "ask split-up 8 confirm", "set Revisions 0", "is splitting the shards up to 8")]
     [InlineData(4, "", "split-up 4096", "is 4096, and must be 2 to 4095")]
     [InlineData(4, "", "split-up 3", "merge --down-to 3")]
-    [InlineData(4, "release 1.4", "split-up 8", "cannot be used until the cluster's upgrade is final")]
+    [InlineData(4, "release 1.4", "split-up 8", "a split up to a number of shards cannot be used until the cluster's upgrade is final")]
     [InlineData(4, "ask split-up 8", "split-up 16", "is splitting the shards up to 8")]
     [InlineData(4, "sequence; ask split-up 8", "merge 2", "is splitting the shards up to 8")]
     [InlineData(4, "sequence; ask merge-down 2", "split-up 8", "is merging the shards down to 2")]

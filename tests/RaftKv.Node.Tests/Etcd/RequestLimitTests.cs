@@ -89,7 +89,11 @@ public sealed class RequestLimitTests
         cluster.Nodes[0].Start(arguments: [.. cluster.Nodes[0].Arguments, "--max-txn-ops", "4096", "--hold-upgrade=true"]);
         await cluster.WaitReadyAsync();
         using EtcdClient etcd = new(cluster.Nodes[0].Url);
-        Assert.Contains("above 128 cannot be used until", await etcd.CallAsync(CreateOrGet(129)), StringComparison.Ordinal);
+        Assert.Contains(
+            "a --max-txn-ops above 128 cannot be used until the cluster's upgrade is final",
+            await etcd.CallAsync(CreateOrGet(129)),
+            StringComparison.Ordinal
+        );
         Assert.True((await etcd.CallAsync<TxnRequest, TxnResponse>("KV", "Txn", CreateOrGet(128))).Succeeded);
     }
 
