@@ -83,7 +83,10 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     /// </summary>
     public bool IsScan => OperationInfo.Scans(Operation) || (Context.GaugedReads > 0 && OperationInfo.ReadsSeveralKeys(Operation));
 
-    /// <summary>Whether the read is usually small, but may be large. It is overtaken only while such reads pass many keys.</summary>
+    /// <summary>
+    /// Whether the read is usually small, but may be large. It is overtaken only while such reads pass many keys. Reads of a lease's keys
+    /// are left out, because they have their own admission.
+    /// </summary>
     public bool MayScan => Operation is KvOperation.Evaluate or KvOperation.EtcdRead or KvOperation.ReadTxn or KvOperation.GetMany;
 
     /// <summary>The most bytes of keys and values that a write's result may hold, if the caller can read them afterwards instead.</summary>
