@@ -187,7 +187,7 @@ public sealed class FailedSyncTests
         Assert.True(transfer.IsSuccessStatusCode);
         away.Start();
         await away.WaitReadyAsync();
-        Assert.Equal(1, await SnapshotsAsync(away, "installed"));
+        await Wait.UntilAsync("it has counted the snapshot", async () => await SnapshotsAsync(away, "installed") == 1, () => away.Output);
         await load.CheckAsync(away);
     }
 

@@ -55,7 +55,9 @@ public sealed class SmallContainerTests
             await cluster.WaitLevelAsync();
         });
         if (keptEntries == 0)
-            Assert.NotEqual(0, (await MetricsText.OfAsync(away.Node))["raftkv_snapshots_installed_total"]);
+            await Wait.UntilAsync("it has counted a snapshot", async () =>
+                (await MetricsText.OfAsync(away.Node))["raftkv_snapshots_installed_total"] > 0
+            );
 
         await cluster.StepAsync("everything at once", async cancel =>
         {
