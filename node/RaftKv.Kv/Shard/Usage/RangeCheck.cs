@@ -70,9 +70,9 @@ internal sealed class RangeCheck(ShardBatch shard, VersionStore versions, ShardL
     }
 
     /// <summary>
-    /// A prepared transaction that writes in one of the ranges may already have committed the deletion of its keys. It may also be this
-    /// very write, whose repeated Prepare must get the same answer as before. Under overload there are hundreds of parts to compare, so
-    /// this is asked only of ranges that are too large.
+    /// Tells whether a prepared transaction writes in one of the ranges. It may already have committed the deletion of their keys. It may
+    /// also be this very write, whose repeated Prepare must get the same answer as before. Under overload there are hundreds of parts to
+    /// compare, so this is asked only if the ranges together are too large.
     /// </summary>
     private bool HasPreparedWriteIn(Footprint footprint) =>
         footprint.Ranges().Any(range => !range.IsOneKey && parts.All.Any(prepared => prepared.Locks.Writes(range)));
