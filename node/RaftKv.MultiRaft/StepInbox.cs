@@ -12,7 +12,7 @@ namespace RaftKv.MultiRaft;
 /// <remarks>Any thread may post. Only STEP takes.</remarks>
 internal sealed class StepInbox(HostOptions options)
 {
-    private readonly WorkQueue<StepEvent> _queue = new(options.MaxInboxItems, options.MaxInboxBytes);
+    private readonly WorkQueue<StepEvent> _queue = new(options.MaxInboxItems, options.MaxInboxBytes, options.SmallDataBytes);
 
     public bool HasWork => _queue.HasWork;
 

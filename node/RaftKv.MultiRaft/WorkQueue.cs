@@ -7,12 +7,17 @@ namespace RaftKv.MultiRaft;
 /// busy are handled together. The bound applies only to new work. Completions, which report the result of earlier work, are always
 /// accepted. Otherwise two threads with full queues could wait for each other.
 /// </summary>
-internal sealed class WorkQueue<T>(int maxItems, long maxBytes)
+/// <param name="smallItemBytes">
+/// Items up to this size are accepted beyond <paramref name="maxBytes"/> until they have an eighth of it, so that a few large items cannot
+/// keep them out.
+/// </param>
+internal sealed class WorkQueue<T>(int maxItems, long maxBytes, int smallItemBytes = 0)
 {
     private readonly Lock _lock = new();
     private List<T> _waiting = [];
     private List<T> _taken = [];
     private long _bytes;
+    private long _bytesOfSmallItems;
 
     /// <summary>
     /// Wakes the consumer. It is called for every item, because the producer of an earlier item may have deferred its wake-up. It is called
@@ -55,7 +60,7 @@ internal sealed class WorkQueue<T>(int maxItems, long maxBytes)
     {
         lock (_lock)
         {
-            if (_waiting.Count >= maxItems || (bytes > 0 && _bytes >= maxBytes))
+            if (_waiting.Count >= maxItems || !HasRoomFor(bytes))
                 return false;
             Add(item, bytes);
         }
@@ -80,13 +85,19 @@ internal sealed class WorkQueue<T>(int maxItems, long maxBytes)
             _taken.Clear();
             (_taken, _waiting) = (_waiting, _taken);
             _bytes = 0;
+            _bytesOfSmallItems = 0;
             return _taken;
         }
     }
+
+    private bool HasRoomFor(long bytes) =>
+        bytes == 0 || _bytes < maxBytes || (bytes <= smallItemBytes && _bytesOfSmallItems < maxBytes / 8);
 
     private void Add(T item, long bytes)
     {
         _waiting.Add(item);
         _bytes += bytes;
+        if (bytes <= smallItemBytes)
+            _bytesOfSmallItems += bytes;
     }
 }

@@ -49,6 +49,16 @@ public sealed class LostAnswerTests
     }
 
     [Fact]
+    public void The_answer_to_a_write_is_not_lost_behind_a_frame_that_fills_the_inbox()
+    {
+        RouterNode node = RouterNode.FollowerOfN2();
+        TestCall put = node.Put();
+        node.Host.Worker.OnFrame(RouterNode.N2, FrameKind.Answer, new byte[64 * Limits.Mebi]);
+        node.Answered(RouterNode.N2, 1, KvResponse.Fail(ErrorCode.OutOfSpace, "the disk is full", "n2"));
+        Assert.Same(ErrorCode.OutOfSpace, put.Ended.Error);
+    }
+
+    [Fact]
     public void A_request_that_is_asked_about_before_it_arrives_never_runs()
     {
         RouterNode leader = RouterNode.Alone();

@@ -204,6 +204,24 @@ public sealed class GroupWorkerTests
     }
 
     [Fact]
+    public void Small_frames_have_an_eighth_of_the_inbox_beside_large_ones_in_every_turn()
+    {
+        HostFixture host = new(HostFixture.Options with { MaxInboxBytes = 800, SmallDataBytes = 50 }, Some.Recovered(1, 3));
+        for (int turn = 1; turn <= 2; turn++)
+        {
+            Assert.Equal([true, false, true, true, false], [IsTaken(5_000), IsTaken(51), IsTaken(50), IsTaken(50), IsTaken(1)]);
+            host.Settle();
+        }
+
+        bool IsTaken(int bytes)
+        {
+            long dropped = host.Worker.DroppedFrames;
+            host.Worker.OnFrame(Some.Node(2), FrameKind.Answer, new byte[bytes]);
+            return host.Worker.DroppedFrames == dropped;
+        }
+    }
+
+    [Fact]
     public void Dropped_frames_are_counted_from_every_links_thread()
     {
         const int Threads = 4;
