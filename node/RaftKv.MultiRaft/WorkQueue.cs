@@ -8,8 +8,7 @@ namespace RaftKv.MultiRaft;
 /// accepted. Otherwise two threads with full queues could wait for each other.
 /// </summary>
 /// <param name="smallItemBytes">
-/// Items up to this size are accepted beyond <paramref name="maxBytes"/> until they have an eighth of it, so that a few large items cannot
-/// keep them out.
+/// Items up to this size may exceed <paramref name="maxBytes"/> by an eighth, so that a few large items cannot keep them out.
 /// </param>
 internal sealed class WorkQueue<T>(int maxItems, long maxBytes, int smallItemBytes = 0)
 {
@@ -17,7 +16,9 @@ internal sealed class WorkQueue<T>(int maxItems, long maxBytes, int smallItemByt
     private List<T> _waiting = [];
     private List<T> _taken = [];
     private long _bytes;
-    private long _bytesOfSmallItems;
+
+    /// <summary>The bytes of the small items that were accepted while the queue was full.</summary>
+    private long _extraBytes;
 
     /// <summary>
     /// Wakes the consumer. It is called for every item, because the producer of an earlier item may have deferred its wake-up. It is called
@@ -60,7 +61,7 @@ internal sealed class WorkQueue<T>(int maxItems, long maxBytes, int smallItemByt
     {
         lock (_lock)
         {
-            if (_waiting.Count >= maxItems || !HasRoomFor(bytes))
+            if (_waiting.Count >= maxItems || !TryFindRoom(bytes))
                 return false;
             Add(item, bytes);
         }
@@ -85,19 +86,24 @@ internal sealed class WorkQueue<T>(int maxItems, long maxBytes, int smallItemByt
             _taken.Clear();
             (_taken, _waiting) = (_waiting, _taken);
             _bytes = 0;
-            _bytesOfSmallItems = 0;
+            _extraBytes = 0;
             return _taken;
         }
     }
 
-    private bool HasRoomFor(long bytes) =>
-        bytes == 0 || _bytes < maxBytes || (bytes <= smallItemBytes && _bytesOfSmallItems < maxBytes / 8);
+    private bool TryFindRoom(long bytes)
+    {
+        if (bytes == 0 || _bytes < maxBytes)
+            return true;
+        if (bytes > smallItemBytes || _extraBytes >= maxBytes / 8)
+            return false;
+        _extraBytes += bytes;
+        return true;
+    }
 
     private void Add(T item, long bytes)
     {
         _waiting.Add(item);
         _bytes += bytes;
-        if (bytes <= smallItemBytes)
-            _bytesOfSmallItems += bytes;
     }
 }

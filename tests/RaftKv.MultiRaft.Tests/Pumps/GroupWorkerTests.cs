@@ -197,18 +197,19 @@ public sealed class GroupWorkerTests
     [Fact]
     public void The_inbox_is_bounded_in_bytes_too()
     {
-        HostFixture host = new(HostFixture.Options with { MaxInboxBytes = 100 }, Some.Recovered(1, 3));
+        HostFixture host = new(HostFixture.Options with { MaxInboxBytes = 100, SmallDataBytes = 32 }, Some.Recovered(1, 3));
         host.Worker.OnFrame(Some.Node(2), FrameKind.Answer, new byte[100]);
-        host.Worker.OnFrame(Some.Node(2), FrameKind.Answer, new byte[1]);
+        host.Worker.OnFrame(Some.Node(2), FrameKind.Answer, new byte[33]);
         Assert.Equal(1, host.Worker.DroppedFrames);
     }
 
     [Fact]
-    public void Small_frames_have_an_eighth_of_the_inbox_beside_large_ones_in_every_turn()
+    public void Small_frames_may_exceed_a_full_inbox_by_an_eighth_in_every_turn()
     {
         HostFixture host = new(HostFixture.Options with { MaxInboxBytes = 800, SmallDataBytes = 50 }, Some.Recovered(1, 3));
         for (int turn = 1; turn <= 2; turn++)
         {
+            Assert.Equal([true, true, true], [IsTaken(50), IsTaken(50), IsTaken(50)]);
             Assert.Equal([true, false, true, true, false], [IsTaken(5_000), IsTaken(51), IsTaken(50), IsTaken(50), IsTaken(1)]);
             host.Settle();
         }
