@@ -46,10 +46,9 @@ public sealed partial class ReadmeTourTests : IDisposable
         string[] outputs = [.. BlocksOf(tour, language: "text")];
         Assert.Equal(3, outputs.Length);
         Assert.StartsWith(outputs[0].Replace("\n", ""), printed, StringComparison.Ordinal); // Neither response ends its line.
-        Assert.All(outputs[1].Split("…\n", StringSplitOptions.RemoveEmptyEntries), lines =>
-            Assert.Contains(DocumentExamples.WithoutFigures(lines), DocumentExamples.WithoutFigures(printed), StringComparison.Ordinal)
-        );
+        Assert.All(Range().Matches(outputs[1]), range => Assert.Contains(range.Value, printed, StringComparison.Ordinal));
         Assert.EndsWith(outputs[2].TrimEnd(), printed, StringComparison.Ordinal);
+        await WaitForStatusAsync(port, outputs[1]);
         Posix.Signal(playground.Id, Posix.Interrupt);
         await playground.WaitForExitAsync(limit.Token);
         Assert.Equal(0, playground.ExitCode);
@@ -61,6 +60,23 @@ public sealed partial class ReadmeTourTests : IDisposable
         foreach (string file in Directory.GetFiles(_directory, "node.pid", SearchOption.AllDirectories))
             Kill(int.Parse(File.ReadAllText(file), CultureInfo.InvariantCulture));
         Directory.Delete(_directory, recursive: true);
+    }
+
+    /// <summary>The tour's own status follows the split at once, when leaders may still move and followers lag.</summary>
+    private static Task WaitForStatusAsync(int port, string shown)
+    {
+        string endpoints = $"127.0.0.1:{port},127.0.0.1:{port + 10},127.0.0.1:{port + 20}";
+        string[] parts = DocumentExamples.WithoutFigures(shown).Split("…\n", StringSplitOptions.RemoveEmptyEntries);
+        string status = "";
+        return Wait.UntilAsync(
+            "the status looks as in the README",
+            async () =>
+            {
+                status = (await Shardctl.RunAsync("status", "--endpoints", endpoints)).Out;
+                return parts.All(part => DocumentExamples.WithoutFigures(status).Contains(part, StringComparison.Ordinal));
+            },
+            () => status
+        );
     }
 
     private static IEnumerable<string> BlocksOf(string text, string language) =>
@@ -80,6 +96,9 @@ public sealed partial class ReadmeTourTests : IDisposable
 
     [GeneratedRegex("^```([a-z]*)\n(.*?)^```$", RegexOptions.Multiline | RegexOptions.Singleline)]
     private static partial Regex Block();
+
+    [GeneratedRegex("[0-9a-f]{4}-[0-9a-f]{4}")]
+    private static partial Regex Range();
 
     /// <summary>Those that the nodes of a playground have: 2379, 2380 and so on.</summary>
     [GeneratedRegex(@"\b(2379|2380|2389|2390|2399|2400)\b")]
