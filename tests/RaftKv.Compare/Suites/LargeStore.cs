@@ -15,7 +15,9 @@ internal sealed record LargeStore(string Root, int FillGibibytes)
     public const string Node = "n1";
     public const int KeysOfMebibyte = Limits.Mebi / ScatteredKeys.ValueBytes;
     private const int StepMebibytes = 256;
-    private static readonly TimeSpan RestTimeout = TimeSpan.FromSeconds(30);
+
+    /// <summary>A fill outruns the compactions. Any that it left behind would slow every later measurement.</summary>
+    private static readonly TimeSpan RestTimeout = TimeSpan.FromHours(2);
 
     /// <summary>The values that completed steps of a fill have written.</summary>
     public int Mebibytes => File.Exists(SizeFile) ? int.Parse(File.ReadAllText(SizeFile), CultureInfo.InvariantCulture) : 0;
@@ -57,7 +59,11 @@ internal sealed record LargeStore(string Root, int FillGibibytes)
             await ScatteredKeys.FillAsync(plan, filled * KeysOfMebibyte, progress.Detail, cancellation);
             Durable.WriteText(SizeFile, $"{filled + step}");
             if (filled + step == goal)
+            {
+                progress.Step("waiting for the compactions");
                 await node.Server.RestAsync(RestTimeout, cancellation);
+            }
+
             double tables = (double)disk.TakeCounts().TableBytes / Limits.Mebi;
             if (filled + step > 0.75 * goal)
                 (written, put) = (written + tables, put + step);
