@@ -46,9 +46,11 @@ public sealed partial class ReadmeTourTests : IDisposable
         string[] outputs = [.. BlocksOf(tour, language: "text")];
         Assert.Equal(3, outputs.Length);
         Assert.StartsWith(outputs[0].Replace("\n", ""), printed, StringComparison.Ordinal); // Neither response ends its line.
-        Assert.All(Range().Matches(outputs[1]), range => Assert.Contains(range.Value, printed, StringComparison.Ordinal));
+        MatchCollection ranges = Range().Matches(outputs[1]);
+        Assert.NotEmpty(ranges);
+        Assert.All(ranges, range => Assert.Contains(range.Value, printed, StringComparison.Ordinal));
         Assert.EndsWith(outputs[2].TrimEnd(), printed, StringComparison.Ordinal);
-        await WaitForStatusAsync(port, outputs[1]);
+        await WaitForStatusAsync(Endpoints().Match(commands).Value, outputs[1]);
         Posix.Signal(playground.Id, Posix.Interrupt);
         await playground.WaitForExitAsync(limit.Token);
         Assert.Equal(0, playground.ExitCode);
@@ -63,9 +65,8 @@ public sealed partial class ReadmeTourTests : IDisposable
     }
 
     /// <summary>The tour's own status follows the split at once, when leaders may still move and followers lag.</summary>
-    private static Task WaitForStatusAsync(int port, string shown)
+    private static Task WaitForStatusAsync(string endpoints, string shown)
     {
-        string endpoints = $"127.0.0.1:{port},127.0.0.1:{port + 10},127.0.0.1:{port + 20}";
         string[] parts = DocumentExamples.WithoutFigures(shown).Split("…\n", StringSplitOptions.RemoveEmptyEntries);
         string status = "";
         return Wait.UntilAsync(
@@ -96,6 +97,9 @@ public sealed partial class ReadmeTourTests : IDisposable
 
     [GeneratedRegex("^```([a-z]*)\n(.*?)^```$", RegexOptions.Multiline | RegexOptions.Singleline)]
     private static partial Regex Block();
+
+    [GeneratedRegex("(?<=SHARDCTL_ENDPOINTS=).+")]
+    private static partial Regex Endpoints();
 
     [GeneratedRegex("[0-9a-f]{4}-[0-9a-f]{4}")]
     private static partial Regex Range();
