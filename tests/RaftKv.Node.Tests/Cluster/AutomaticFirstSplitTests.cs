@@ -6,7 +6,7 @@ namespace RaftKv.Node.Tests.Cluster;
 /// <summary>Tests <c>--initial-shards auto</c> on real nodes.</summary>
 public sealed class AutomaticFirstSplitTests
 {
-    [Theory]
+    [Theory, Trait("Stage", "long")]
     [InlineData(null, "8", "auto")]
     [InlineData("auto", "8", "auto")]
     [InlineData("1", "auto", "manual")]

@@ -86,7 +86,7 @@ public sealed class RecipeTests
         process.stdout.write(JSON.stringify({ towns, last: Object.fromEntries(last) }) + "\n", () => process.exit());
         """;
 
-    [Theory]
+    [Theory, Trait("Stage", "long")]
     [InlineData("python")]
     [InlineData("javascript")]
     public async Task The_recipes_lose_and_repeat_nothing_when_their_node_is_killed(string language)

@@ -37,7 +37,7 @@ public sealed class LatencySuiteTests : IDisposable
     }
 
     /// <summary>No replicated write can be faster than a round trip, so the bound shows that the nodes use the proxy.</summary>
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task Every_call_succeeds_at_every_node_behind_the_proxy()
     {
         using CancellationTokenSource limit = new(Patience);
