@@ -19,6 +19,7 @@ namespace RaftKv.Comparisons;
 /// <param name="Nodes">How many servers each system has in the benches of latency and of the sequencer's kills.</param>
 /// <param name="Zones">How many zone labels RaftKv's nodes share, or 0.</param>
 /// <param name="Shards">How many shards RaftKv has in those two benches, and in a new <paramref name="LargeStore"/>.</param>
+/// <param name="Warn">Reports a doubt about the figures that does not end the run.</param>
 internal sealed record CompareSettings(
     int Rounds,
     TimeSpan Duration,
@@ -42,7 +43,8 @@ internal sealed record CompareSettings(
     int Zones,
     int Shards,
     LargeStore? LargeStore,
-    IReadOnlyList<string> LargePhases
+    IReadOnlyList<string> LargePhases,
+    Action<string> Warn
 )
 {
     public const string RaftKv = "raftkv";

@@ -52,7 +52,7 @@ internal sealed class CostRounds(CompareSettings settings, StepProgress progress
             _systems.Select(async system =>
             {
                 await change(system[0].Store);
-                await Task.WhenAll(system.Select(one => one.Server.RestAsync(QuietPatience, cancellation)));
+                await Task.WhenAll(system.Select(one => one.Server.RestAsync(QuietPatience, settings.Warn, cancellation)));
             })
         );
     }

@@ -209,7 +209,7 @@ internal static class RunVerb
         DirectoryInfo directory = MakeDirectory(result.GetValue(s_directory));
         try
         {
-            CompareSettings settings = SettingsOf(result, directory.FullName);
+            CompareSettings settings = SettingsOf(result, directory.FullName, text => screen.Error.WriteLine($"warning: {text}"));
             if (settings.RoundTrip > TimeSpan.Zero && (Peer.IsDotNext(peer) || suites.Any(suite => suite.Name == DotNextSuite.Name)))
                 throw new CommandException(ExitCode.Usage, "--round-trip-ms does not work with DotNext as a peer or benchmark");
             if (suites.Any(suite => suite.HasPeer))
@@ -276,7 +276,7 @@ internal static class RunVerb
         }
     }
 
-    private static CompareSettings SettingsOf(ParseResult result, string directory)
+    private static CompareSettings SettingsOf(ParseResult result, string directory, Action<string> warn)
     {
         string[] phases = result.GetValue(s_largePhases)!.Split(',');
         if (phases.Except(LargeStoreSuite.Phases).FirstOrDefault() is { } bad)
@@ -318,7 +318,8 @@ internal static class RunVerb
             Zones: result.GetValue(s_zones) ? BenchCluster.Members : 0,
             Within(s_shards, 1, PlaygroundSettings.MaxShards),
             store is null ? null : new LargeStore(Path.GetFullPath(store), AtLeastOne(s_largeFillMemory)),
-            phases
+            phases,
+            warn
         )
         {
             Replicas = Within(s_replicas, 1, result.GetValue(s_nodes)),

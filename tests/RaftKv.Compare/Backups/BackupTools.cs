@@ -69,7 +69,7 @@ internal sealed class BackupTools(CompareSettings settings, StepProgress progres
         using EtcdStore store = new(server.Endpoint, cancellation);
         ParallelOptions callers = new() { MaxDegreeOfParallelism = 128, CancellationToken = cancellation };
         await Parallel.ForAsync(0, data.Keys, callers, async (turn, _) => await data.PutAsync(store, turn, settings.Seed));
-        await server.RestAsync(TimeSpan.FromMinutes(1), cancellation);
+        await server.RestAsync(TimeSpan.FromMinutes(1), settings.Warn, cancellation);
     }
 
     /// <summary>Fills the directories of a cluster that has not started yet.</summary>

@@ -49,8 +49,8 @@ internal sealed class BenchServer(
 
     public void Resume() => _process!.Resume();
 
-    /// <summary>Returns when the server has come to rest, or after this time.</summary>
-    public async Task RestAsync(TimeSpan patience, CancellationToken cancellation)
+    /// <summary>Waits until the server is idle. If it is still busy after this time, warns and returns.</summary>
+    public async Task RestAsync(TimeSpan patience, Action<string> warn, CancellationToken cancellation)
     {
         for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < patience; )
         {
@@ -59,6 +59,8 @@ internal sealed class BenchServer(
             if (ProcessClock.Read(ProcessId) - before < QuietTime * QuietShare)
                 return;
         }
+
+        warn($"{name} is still busy after {patience.TotalSeconds:0} s, which may distort the next figures");
     }
 
     public async ValueTask DisposeAsync()

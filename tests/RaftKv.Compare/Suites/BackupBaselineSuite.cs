@@ -54,7 +54,7 @@ internal sealed class BackupBaselineSuite(CompareSettings settings, StepProgress
         {
             progress.Step($"round {round} of {settings.Rounds}: {side.Name}");
             await node.StartAsync(cancellation);
-            await node.Server.RestAsync(RestTimeout, cancellation);
+            await node.Server.RestAsync(RestTimeout, settings.Warn, cancellation);
             await SlowDisk.EvictAsync(node.Place.Directory, cancellation);
             disk.SetDelay(DelayMicros);
             disk.TakeCounts();

@@ -61,7 +61,7 @@ internal sealed record LargeStore(string Root, int FillGibibytes)
             if (filled + step == goal)
             {
                 progress.Step("waiting for the compactions");
-                await node.Server.RestAsync(RestTimeout, cancellation);
+                await node.Server.RestAsync(RestTimeout, settings.Warn, cancellation);
             }
 
             double tables = (double)disk.TakeCounts().TableBytes / Limits.Mebi;

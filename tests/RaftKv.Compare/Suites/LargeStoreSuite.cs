@@ -115,7 +115,7 @@ internal sealed class LargeStoreSuite(CompareSettings settings, SlowDisk disk, S
         await node.Server.TerminateAsync().WaitAsync(cancellation);
         disk.TakeCounts();
         await node.StartAsync(cancellation);
-        await node.Server.RestAsync(RestTimeout, cancellation);
+        await node.Server.RestAsync(RestTimeout, settings.Warn, cancellation);
         Add("clean restart: MiB read", (double)disk.TakeCounts().ReadBytes / Limits.Mebi);
         CallLog log = new();
         long? counted = null;
@@ -139,7 +139,7 @@ internal sealed class LargeStoreSuite(CompareSettings settings, SlowDisk disk, S
         for (int most = Keys / 20; read < most && (read < 10_000 || !node.IsMemoryFull); read += ManyClients)
             await Task.WhenAll(Enumerable.Range(0, ManyClients).Select(_ => keys.GetAsync()));
         Add("values checked", read);
-        await node.Server.RestAsync(RestTimeout, cancellation);
+        await node.Server.RestAsync(RestTimeout, settings.Warn, cancellation);
         disk.SetDelay(DelayMicros);
     }
 

@@ -61,7 +61,7 @@ internal static class LargeSuite
             progress.Step($"waiting for the splits of {cluster.Name}");
             figures.Add(new FigureOutput("shards", cluster.Name, SpreadOutput.Of([await ShardsAsync(admin, tenth * Mebi, cancellation)])));
             progress.Step($"waiting until the shards of {cluster.Name} have purged their other halves");
-            await Task.WhenAll(cluster.Servers.Select(server => server.RestAsync(SplitPatience, cancellation)));
+            await Task.WhenAll(cluster.Servers.Select(server => server.RestAsync(SplitPatience, settings.Warn, cancellation)));
         }
 
         ImmutableArray<CaseOutput> cases = await rounds.RunAsync(SideBySide.Pair(PutsOf(small), PutsOf(large)));
