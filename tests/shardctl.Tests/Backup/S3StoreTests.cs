@@ -57,7 +57,12 @@ public sealed class S3StoreTests : IAsyncLifetime
     {
         using S3Store store = NewStore();
         Assert.Empty(store.List());
-        _s3.Rule = _ => new(503, "SlowDown");
+        _s3.Rule = _ =>
+        {
+            // Slow answers keep the attempts few, because the AWS SDK pauses in real time within each.
+            _time.Passed += TimeSpan.FromMinutes(2);
+            return new(503, "SlowDown");
+        };
         using IBackupUpload upload = store.Create(() => Name);
         Assert.Throws<IOException>(() => upload.Write(new byte[16 * Limits.Mebi]));
         int requests = _s3.Seen.Count;
