@@ -31,7 +31,7 @@ quickly() {
   # them out would make the next full build compile everything again.
   if [ ! -e artifacts/obj/RaftKv.Raft/release/RaftKv.Raft.xml ]; then
     options+=(--property:RunAnalyzers=false --property:GenerateDocumentationFile=false)
-    echo "Building $2; this first time takes about a minute."
+    echo "Building $2; this first time takes a minute or two."
   fi
   # The compiler lives too briefly to win back what profiling itself costs.
   DOTNET_TieredPGO=0 dotnet build "$1" "${options[@]}"
