@@ -209,7 +209,9 @@ internal static class RunVerb
         DirectoryInfo directory = MakeDirectory(result.GetValue(s_directory));
         try
         {
-            CompareSettings settings = SettingsOf(result, directory.FullName, text => screen.Error.WriteLine($"warning: {text}"));
+            // Several servers may warn at the same time.
+            TextWriter warnings = TextWriter.Synchronized(screen.Error);
+            CompareSettings settings = SettingsOf(result, directory.FullName, text => warnings.WriteLine($"warning: {text}"));
             if (settings.RoundTrip > TimeSpan.Zero && (Peer.IsDotNext(peer) || suites.Any(suite => suite.Name == DotNextSuite.Name)))
                 throw new CommandException(ExitCode.Usage, "--round-trip-ms does not work with DotNext as a peer or benchmark");
             if (suites.Any(suite => suite.HasPeer))
