@@ -18,6 +18,9 @@ readonly long_stages=("${idle_stages[@]}" "${node_stages[@]}" console io-searche
 readonly checkout=artifacts/long
 commit=$(git rev-parse HEAD)
 
+# Other builds leave out the style analyzers. They cannot be loaded one by one, and together they take a third of the compiler's time.
+export EnforceCodeStyleInBuild=true
+
 # Continues with the commit's own copy of this script. The checkout keeps its builds and results between runs.
 enter_checkout() {
   mkdir -p artifacts

@@ -38,7 +38,6 @@ suite() {
 lowest_priority=(chrt --idle 0)
 "${lowest_priority[@]}" true 2>/dev/null || lowest_priority=(nice -n 19)
 
-# The build enforces the rest of the style, and runs the analyzers.
 format() { DOTNET_TieredPGO=0 "${lowest_priority[@]}" build/format.sh check; }
 
 # with_tool PROGRAM COMMAND...: a command for record, or a line "not run" if the program is missing.
