@@ -43,15 +43,17 @@ format() { DOTNET_TieredPGO=0 "${lowest_priority[@]}" build/format.sh check; }
 # with_tool PROGRAM COMMAND...: a command for record, or a line "not run" if the program is missing.
 readonly with_tool=(bash -c 'command -v "$0" >/dev/null && exec "$@"; echo "not run: $0 is missing; run: tests/deps.sh test ($1)"')
 
-compile_node() { sdk publish node/RaftKv.Node --configuration Release --verbosity quiet --property:ReleaseFor=tests; }
+compile_node() {
+  sdk publish node/RaftKv.Node --configuration Release --verbosity quiet --property:ReleaseFor=tests --property:BuildProjectReferences=false
+}
 
 use_compiled_node() { export RAFTKV_NODE=$PWD/artifacts/release/tests/publish/RaftKv.Node; }
 
 # For the other suites. They too end before profiling pays.
 readonly briefly=(env DOTNET_TieredPGO=0 TEST_EFFORT=quarter)
 
-# For suites that only compute. Nobody minds the pause of a collection there.
-readonly in_idle_time=("${lowest_priority[@]}" "${briefly[@]}" DOTNET_gcConcurrent=0)
+# For programs that only compute. Nobody minds the pause of a collection there, so they collect only once per 256 MiB (in hexadecimal).
+readonly in_idle_time=("${lowest_priority[@]}" "${briefly[@]}" DOTNET_gcConcurrent=0 DOTNET_GCgen0size=10000000)
 
 run_some() {
   local name
@@ -115,7 +117,7 @@ run_quick() {
   add_computed simulator
 }
 
-run_simulator() { record simulator "${lowest_priority[@]}" "$(program_of RaftKv.Simulator)" run --fresh --seeds "${SIM_SEEDS:-8}"; }
+run_simulator() { record simulator "${in_idle_time[@]}" "$(program_of RaftKv.Simulator)" run --fresh --seeds "${SIM_SEEDS:-8}"; }
 
 # The suites that start no nodes, but use files, sockets or a clock.
 run_clocked() {
