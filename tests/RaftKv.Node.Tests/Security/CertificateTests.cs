@@ -247,35 +247,41 @@ public sealed class CertificateTests : IDisposable
         }
     }
 
-    [Theory]
-    [InlineData("root old-middle", "middle", true)]
-    [InlineData("old-middle root", "old-middle middle", true)]
-    [InlineData("root", "old-middle middle", true)]
-    [InlineData("old-middle middle", "", true)]
-    [InlineData("middle old-middle", "old-middle", true)]
-    [InlineData("old-root root", "middle old-root", true)]
-    [InlineData("old-root old-middle root", "middle", true)]
-    [InlineData("old-root other", "middle crossed-root", true)]
-    [InlineData("middle", "new-middle", true)]
-    [InlineData("old-middle middle", "new-middle root", true)]
-    [InlineData("middle", "old-middle root", true)]
-    [InlineData("root old-middle", "", false)]
-    [InlineData("root old-middle", "old-middle", false)]
-    [InlineData("old-middle", "middle root", false)]
-    [InlineData("old-root", "middle root", false)]
-    public void The_expired_copy_of_a_CA_neither_hides_a_valid_chain_nor_makes_one(string trusted, string sent, bool isAccepted)
+    [Fact]
+    public void The_expired_copy_of_a_CA_neither_hides_a_valid_chain_nor_makes_one()
     {
+        (string Trusted, string Sent, bool IsAccepted)[] cases =
+        [
+            ("root old-middle", "middle", true),
+            ("old-middle root", "old-middle middle", true),
+            ("root", "old-middle middle", true),
+            ("old-middle middle", "", true),
+            ("middle old-middle", "old-middle", true),
+            ("old-root root", "middle old-root", true),
+            ("old-root old-middle root", "middle", true),
+            ("old-root other", "middle crossed-root", true),
+            ("middle", "new-middle", true),
+            ("old-middle middle", "new-middle root", true),
+            ("middle", "old-middle root", true),
+            ("root old-middle", "", false),
+            ("root old-middle", "old-middle", false),
+            ("old-middle", "middle root", false),
+            ("old-root", "middle root", false),
+        ];
         _ssl.Make("leaf", "middle", "/CN=kv", OfNode);
         _ssl.Make("other", null, "/CN=Other", OpenSsl.Authority);
         Reissue("root", "crossed-root", "other", "-days 2", OpenSsl.Authority);
         Reissue("middle", "new-middle", "root", "-days 3", OpenSsl.Authority);
         Reissue("root", "old-root", null, "-days -1", OpenSsl.Authority);
         Reissue("middle", "old-middle", "root", "-days -1", OpenSsl.Authority);
-        (string bundle, string[] chain) = (_ssl.Join(FilesOf(trusted)), FilesOf($"leaf {sent}"));
-        string expected = isAccepted ? "^$" : "has expired|is not in";
-        Assert.Matches(expected, Judge(bundle, chain).Refusal ?? "");
-        TlsFiles own = new(bundle, _ssl.Join(chain), _ssl["leaf.key"]);
-        Assert.Matches(expected, Record.Exception(() => PortCertificates.Read(own, "n1"))?.Message ?? "");
+        Assert.All(cases, one =>
+        {
+            (string bundle, string[] chain) = (_ssl.Join(FilesOf(one.Trusted)), FilesOf($"leaf {one.Sent}"));
+            string expected = one.IsAccepted ? "^$" : "has expired|is not in";
+            Assert.Matches(expected, Judge(bundle, chain).Refusal ?? "");
+            TlsFiles own = new(bundle, _ssl.Join(chain), _ssl["leaf.key"]);
+            Assert.Matches(expected, Record.Exception(() => PortCertificates.Read(own, "n1"))?.Message ?? "");
+        });
 
         static string[] FilesOf(string names) => [.. names.Trim().Split(' ').Select(name => $"{name}.crt")];
     }
