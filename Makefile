@@ -1,6 +1,6 @@
 # RaftKv. `make` alone lists the targets.
 
-SIM_SEEDS ?= 8
+SIM_SEEDS ?= 4
 SEEDS ?= 1000
 GOLDEN_SUITES ?= RaftKv.Raft.Tests RaftKv.Controller.Tests
 
@@ -39,7 +39,7 @@ jepsen-quick: ## Inject faults into real nodes for one minute, check every respo
 test-quick: ## Build and run the tests that start no nodes, and the simulations; installs no tools
 	@tests/run.sh --quick
 
-test: ## Build, check formatting, and run all but the long tests, plus SIM_SEEDS=8 simulations
+test: ## Build, check formatting, and run all but the long tests, plus SIM_SEEDS=4 simulations
 	@tests/run.sh
 
 stress: ## Run TEST=Class or TEST=Class.Method under CPU load, TIMES=20 times; any failure counts

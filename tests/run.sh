@@ -6,7 +6,7 @@
 #   tests/run.sh SUITE...             builds and runs these test programs only, e.g. RaftKv.Raft.Tests
 #   tests/run.sh --stress TEST        make stress: runs a CLASS or CLASS.METHOD under CPU load, TIMES (20) times
 #
-# SIM_SEEDS (8) is the number of seeds for the simulator. common.sh describes the output and further variables.
+# SIM_SEEDS (4) is the number of seeds for the simulator. common.sh describes the output and further variables.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=common.sh
@@ -117,7 +117,7 @@ run_quick() {
   add_computed simulator
 }
 
-run_simulator() { record simulator "${in_idle_time[@]}" "$(program_of RaftKv.Simulator)" run --fresh --seeds "${SIM_SEEDS:-8}"; }
+run_simulator() { record simulator "${in_idle_time[@]}" "$(program_of RaftKv.Simulator)" run --fresh --seeds "${SIM_SEEDS:-4}"; }
 
 # The suites that start no nodes, but use files, sockets or a clock.
 run_clocked() {

@@ -33,7 +33,7 @@ public sealed class CallCostTests
         Assert.All(costs.Count(CallKind.List), (list, node) => Assert.InRange(Whole(list), 1, Whole(ranges[node])));
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public void Beside_other_writers_the_mean_of_all_nodes_stays_below_these_round_trips()
     {
         double[] limits = [1.4, 1.6, 1.7, 1.7, 1.9, 2.3, 1.2, 1.2, 2.4, 2.3, 1.6];
@@ -41,7 +41,7 @@ public sealed class CallCostTests
         Assert.All(s_kinds, kind => Assert.InRange(costs.Count(kind).Average(), 1, limits[(int)kind]));
     }
 
-    [Theory]
+    [Theory, Trait("Stage", "long")]
     [InlineData(9, 3, 3.2), InlineData(5, 5, 2.2)]
     public void An_idle_cluster_in_three_zones_stays_below_these_round_trips(int nodes, int replicas, double crossShard) =>
         ExpectInZones(nodes, replicas, isBusy: false, [1.8, 1.8, 2.1, 2.1, 2.1, crossShard, 1.1, 1.1, crossShard, crossShard, 1.8]);

@@ -22,26 +22,10 @@ public sealed class DeterminismTests
     }
 
     [Fact]
-    public void Same_seed_gives_a_byte_identical_trace_in_a_fresh_process()
-    {
-        foreach (ulong seed in new ulong[] { 8, 1952 })
-        {
-            string program = Path.Combine(AppContext.BaseDirectory, "RaftKv.Simulator.dll");
-            using Process process = Process.Start(
-                new ProcessStartInfo("dotnet", [program, "replay", "--seed", $"{seed}", "--seconds", $"{Seconds}"])
-                {
-                    RedirectStandardOutput = true,
-                    Environment = { ["DOTNET_TieredPGO"] = "0" },
-                }
-            )!;
-            string output = process.StandardOutput.ReadToEnd();
-            process.WaitForExit();
-            Assert.Equal(0, process.ExitCode);
-            string trace = TraceOf(seed);
-            Assert.Equal(trace, output[..trace.Length]);
-            Assert.StartsWith($"seed {seed}: ", output[trace.Length..], StringComparison.Ordinal);
-        }
-    }
+    public void Same_seed_gives_a_byte_identical_trace_in_a_fresh_process() => CompareWithFreshProcess(seed: 8);
+
+    [Fact, Trait("Stage", "long")]
+    public void A_second_seed_gives_a_byte_identical_trace_in_a_fresh_process_too() => CompareWithFreshProcess(seed: 1952);
 
     [Fact]
     public void Another_seed_gives_another_run() =>
@@ -52,6 +36,24 @@ public sealed class DeterminismTests
     {
         ulong traced = Runs.TryRun(11, Seconds, TextWriter.Null).Result!.Fingerprint;
         Assert.Equal(traced, Runs.TryRun(11, Seconds, null).Result!.Fingerprint);
+    }
+
+    private static void CompareWithFreshProcess(ulong seed)
+    {
+        string program = Path.Combine(AppContext.BaseDirectory, "RaftKv.Simulator.dll");
+        using Process process = Process.Start(
+            new ProcessStartInfo("dotnet", [program, "replay", "--seed", $"{seed}", "--seconds", $"{Seconds}"])
+            {
+                RedirectStandardOutput = true,
+                Environment = { ["DOTNET_TieredPGO"] = "0" },
+            }
+        )!;
+        string output = process.StandardOutput.ReadToEnd();
+        process.WaitForExit();
+        Assert.Equal(0, process.ExitCode);
+        string trace = TraceOf(seed);
+        Assert.Equal(trace, output[..trace.Length]);
+        Assert.StartsWith($"seed {seed}: ", output[trace.Length..], StringComparison.Ordinal);
     }
 
     private static string TraceOf(ulong seed, SimTheme? theme = null)

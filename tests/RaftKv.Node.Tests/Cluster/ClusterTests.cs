@@ -91,7 +91,7 @@ public sealed class ClusterTests
         await load.CheckAsync([.. cluster.Others(leader)]);
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task Without_a_majority_a_node_says_so_within_the_deadline_and_is_not_ready()
     {
         await using TestCluster cluster = TestCluster.Make(3, shards: 2, TestCluster.NoWaiting);

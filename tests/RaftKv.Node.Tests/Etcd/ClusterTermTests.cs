@@ -8,7 +8,7 @@ public sealed class ClusterTermTests
 {
     private const ulong Term = 1_000_000_000;
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task The_term_stays_through_the_first_split()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1);

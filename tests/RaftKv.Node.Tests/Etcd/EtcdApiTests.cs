@@ -285,7 +285,7 @@ public sealed class EtcdApiTests
         Assert.StartsWith("{", await client.CallAsync(new PutRequest { Key = Key("a") }), StringComparison.Ordinal);
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_node_says_by_the_standard_service_whether_it_serves()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1);

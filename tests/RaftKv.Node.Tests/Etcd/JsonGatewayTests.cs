@@ -72,7 +72,7 @@ public sealed class JsonGatewayTests
         " ",
     ];
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task Answers_as_the_gateway_of_etcd()
     {
         await using EtcdServer etcd = await EtcdServer.StartAsync();

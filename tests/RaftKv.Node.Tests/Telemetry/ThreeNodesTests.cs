@@ -78,7 +78,7 @@ public sealed class ThreeNodesTests
         });
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task HTTP_on_the_peer_port_is_sent_to_the_client_port()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1);

@@ -26,7 +26,7 @@ public sealed class CrashedNodeExportTests
     }
 
     /// <summary>Each writer stores a counter in keys of several shards. The kill finds their transactions in every stage.</summary>
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task The_export_has_every_acknowledged_transaction_and_no_half_of_one()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 8);
@@ -53,7 +53,7 @@ public sealed class CrashedNodeExportTests
         }
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task One_of_several_replicas_is_exported_only_on_request()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);

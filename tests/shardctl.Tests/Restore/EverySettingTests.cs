@@ -24,7 +24,7 @@ public sealed class EverySettingTests
     [Fact]
     public void Every_setting_has_a_sample() => Assert.Equal(Enum.GetValues<Setting>(), s_samples.Keys.Order());
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task Every_setting_is_kept_by_a_restart_and_by_a_backup()
     {
         await using Workshop shop = new();

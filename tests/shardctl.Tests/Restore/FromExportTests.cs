@@ -22,46 +22,15 @@ public sealed class FromExportTests : IAsyncDisposable
 
     public ValueTask DisposeAsync() => _shop.DisposeAsync();
 
-    [Theory]
+    [Fact]
+    public Task The_cluster_has_the_last_line_of_each_key_and_serves() => RestoreAndServeAsync(shards: 8, nodeCount: 1);
+
+    [Theory, Trait("Stage", "long")]
     [InlineData(1, 3)]
     [InlineData(8, 4)]
     [InlineData(128, 1)]
-    public async Task The_cluster_has_the_last_line_of_each_key_and_serves(int shards, int nodeCount)
-    {
-        string[] scattered = [.. Enumerable.Range(0, 3_000).Select(i => $$"""{"key":"n/{{i * 7 % 1_000:d3}}","value":"{{i}}"}""")];
-        Save([
-            """{"key":"kept","value":"old","ttl":1}""",
-            """{"key":"long","value":"old"}""",
-            """{"key":"short","value":"","ttl":1}""",
-            .. scattered,
-            "",
-            """{"keyBase64":"/wA=","valueBase64":"gA=="}""",
-            """{ "value": "ü\n", "key": "k\u0065pt", "ttl": null }""",
-            """{"key":"long","value":"new","ttl":9000}""",
-            """{"complete":true}""",
-        ]);
-        int[] ports = [.. Enumerable.Range(0, nodeCount).Select(_ => FreePorts.Next())];
-        NodeUnderTest[] nodes = await _shop.RestoreAsync("keys.jsonl", ports, "--shards", $"{shards}", "--require-end-mark");
-        using RaftKvClient client = new(new RaftKvClientOptions { Endpoints = [new ClientEndpoint("127.0.0.1", nodes[0].ClientPort)] });
-        await Wait.UntilAsync("the short ttl has ended", async () => (await client.GetAsync("short")).EnsureSuccess().Value is null);
-
-        List<ListItem> keys = await client.ListAsync(new ListQuery()).ToListAsync();
-        var numbered = Enumerable.Range(2_000, 1_000).Select(i => $"n/{i * 7 % 1_000:d3}={i}").Order(StringComparer.Ordinal);
-        Assert.Equal(
-            ["kept=ü\n", "long=new", .. numbered],
-            keys[..^1].Select(key => $"{Encoding.UTF8.GetString(key.Key)}={Encoding.UTF8.GetString(key.Value!)}")
-        );
-        Assert.Equal("FF00=80", $"{Convert.ToHexString(keys[^1].Key)}={Convert.ToHexString(keys[^1].Value!)}");
-        Assert.All(keys, key => Assert.Equal((1UL, 1UL, 1UL), (key.Revision, key.Created, key.Version)));
-        Assert.Null(keys[0].Ttl);
-        Assert.InRange(keys[1].Ttl!.Value.TotalSeconds, 8_000, 9_000);
-
-        WriteResult written = await client.PutAsync("kept", "later", WriteCondition.IfRevision(1));
-        Assert.Equal(RequestOutcome.Applied, written.Outcome);
-        Assert.InRange(written.Revision, 1UL << 40, ulong.MaxValue);
-        string address = nodes[0].Url.Authority;
-        Assert.Contains("compacted", (await _shop.TryEtcdctlAsync(address, "get", "kept", "--rev", "1")).Error, StringComparison.Ordinal);
-    }
+    public Task Clusters_of_other_sizes_have_the_last_line_of_each_key_and_serve(int shards, int nodeCount) =>
+        RestoreAndServeAsync(shards, nodeCount);
 
     [Theory]
     [InlineData(5, 1)]
@@ -169,7 +138,7 @@ public sealed class FromExportTests : IAsyncDisposable
         Assert.Equal(0, (await ApplyAsync(plan, "--source", moved)).ExitCode);
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task Tiny_keys_fit_in_the_space_of_the_plan_and_a_smaller_disk_is_refused()
     {
         // These are too many to be sorted in memory.
@@ -196,6 +165,43 @@ public sealed class FromExportTests : IAsyncDisposable
         ];
         foreach (string[] command in commands)
             Shardctl.Complained(await Shardctl.RunAsync(command), ExitCode.Usage, "takes only a backup or a snapshot of etcd");
+    }
+
+    private async Task RestoreAndServeAsync(int shards, int nodeCount)
+    {
+        string[] scattered = [.. Enumerable.Range(0, 3_000).Select(i => $$"""{"key":"n/{{i * 7 % 1_000:d3}}","value":"{{i}}"}""")];
+        Save([
+            """{"key":"kept","value":"old","ttl":1}""",
+            """{"key":"long","value":"old"}""",
+            """{"key":"short","value":"","ttl":1}""",
+            .. scattered,
+            "",
+            """{"keyBase64":"/wA=","valueBase64":"gA=="}""",
+            """{ "value": "ü\n", "key": "k\u0065pt", "ttl": null }""",
+            """{"key":"long","value":"new","ttl":9000}""",
+            """{"complete":true}""",
+        ]);
+        int[] ports = [.. Enumerable.Range(0, nodeCount).Select(_ => FreePorts.Next())];
+        NodeUnderTest[] nodes = await _shop.RestoreAsync("keys.jsonl", ports, "--shards", $"{shards}", "--require-end-mark");
+        using RaftKvClient client = new(new RaftKvClientOptions { Endpoints = [new ClientEndpoint("127.0.0.1", nodes[0].ClientPort)] });
+        await Wait.UntilAsync("the short ttl has ended", async () => (await client.GetAsync("short")).EnsureSuccess().Value is null);
+
+        List<ListItem> keys = await client.ListAsync(new ListQuery()).ToListAsync();
+        var numbered = Enumerable.Range(2_000, 1_000).Select(i => $"n/{i * 7 % 1_000:d3}={i}").Order(StringComparer.Ordinal);
+        Assert.Equal(
+            ["kept=ü\n", "long=new", .. numbered],
+            keys[..^1].Select(key => $"{Encoding.UTF8.GetString(key.Key)}={Encoding.UTF8.GetString(key.Value!)}")
+        );
+        Assert.Equal("FF00=80", $"{Convert.ToHexString(keys[^1].Key)}={Convert.ToHexString(keys[^1].Value!)}");
+        Assert.All(keys, key => Assert.Equal((1UL, 1UL, 1UL), (key.Revision, key.Created, key.Version)));
+        Assert.Null(keys[0].Ttl);
+        Assert.InRange(keys[1].Ttl!.Value.TotalSeconds, 8_000, 9_000);
+
+        WriteResult written = await client.PutAsync("kept", "later", WriteCondition.IfRevision(1));
+        Assert.Equal(RequestOutcome.Applied, written.Outcome);
+        Assert.InRange(written.Revision, 1UL << 40, ulong.MaxValue);
+        string address = nodes[0].Url.Authority;
+        Assert.Contains("compacted", (await _shop.TryEtcdctlAsync(address, "get", "kept", "--rev", "1")).Error, StringComparison.Ordinal);
     }
 
     /// <summary>Returns all rows of the node's shards. The meta row has a digest of the others.</summary>
