@@ -43,7 +43,7 @@ public sealed class EtcdModeTests : IAsyncDisposable
             mask: text => text
         );
 
-    [Fact, Trait("Stage", "long")]
+    [Fact]
     public async Task A_link_named_etcd_serves_TLS_plain_text_and_probes_on_their_own_ports_and_tells_systemd()
     {
         (int secure, int metrics, int secureMetrics) = (FreePorts.Next(), FreePorts.Next(), FreePorts.Next());
