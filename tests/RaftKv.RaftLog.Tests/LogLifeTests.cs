@@ -10,33 +10,14 @@ namespace RaftKv.RaftLog.Tests;
 /// </summary>
 public sealed class LogLifeTests
 {
-    /// <summary>Every operation of the disk is a point at which process or power may fail.</summary>
-    [Theory]
-    [InlineData(1, 24)]
+    [Fact]
+    public void Every_state_that_a_crash_can_leave_recovers_to_what_was_promised() => CrashEverywhere(seed: 1, segmentKibi: 24);
+
+    [Theory, Trait("Stage", "long")]
     [InlineData(2, 32)]
     [InlineData(3, 64)]
-    public void Every_state_that_a_crash_can_leave_recovers_to_what_was_promised(ulong seed, int segmentKibi)
-    {
-        const int Batches = 160;
-        int cutsPerPoint = Effort.Of(5);
-        MemoryDisk disk = new();
-        SplitMix random = new(seed);
-        LogLife life = new(seed, segmentKibi * 1024);
-        disk.OnOperation = () =>
-        {
-            for (int sample = 0; sample <= cutsPerPoint; sample++)
-            {
-                MemoryDisk left = sample == 0 ? disk.AfterKill() : disk.AfterPowerCut(random);
-                LogLife next = life.Fork(random.Next());
-                // Most are only looked at; some live on, so that what a crash left behind may be taken for something later.
-                Restart(left, next, batches: random.Below(12) == 0 ? 12 : 0);
-            }
-        };
-        using SegmentedRaftLog log = life.Open(disk, out _);
-        for (int i = 0; i < Batches; i++)
-            life.RunBatch(log);
-        AssertHasRecycled(disk, atLeast: 3);
-    }
+    public void Logs_with_larger_segments_recover_from_every_such_state_too(ulong seed, int segmentKibi) =>
+        CrashEverywhere(seed, segmentKibi);
 
     /// <summary>Long lives, cut short again and again, also in the middle of recovery.</summary>
     [Theory]
@@ -95,6 +76,30 @@ public sealed class LogLifeTests
 
         life.CheckRunning(log);
         AssertHasRecycled(disk, atLeast: 30);
+    }
+
+    /// <summary>Every operation of the disk is a point at which process or power may fail.</summary>
+    private static void CrashEverywhere(ulong seed, int segmentKibi)
+    {
+        const int Batches = 160;
+        int cutsPerPoint = Effort.Of(5);
+        MemoryDisk disk = new();
+        SplitMix random = new(seed);
+        LogLife life = new(seed, segmentKibi * 1024);
+        disk.OnOperation = () =>
+        {
+            for (int sample = 0; sample <= cutsPerPoint; sample++)
+            {
+                MemoryDisk left = sample == 0 ? disk.AfterKill() : disk.AfterPowerCut(random);
+                LogLife next = life.Fork(random.Next());
+                // Most are only looked at; some live on, so that what a crash left behind may be taken for something later.
+                Restart(left, next, batches: random.Below(12) == 0 ? 12 : 0);
+            }
+        };
+        using SegmentedRaftLog log = life.Open(disk, out _);
+        for (int i = 0; i < Batches; i++)
+            life.RunBatch(log);
+        AssertHasRecycled(disk, atLeast: 3);
     }
 
     private static void Restart(MemoryDisk disk, LogLife life, int batches)

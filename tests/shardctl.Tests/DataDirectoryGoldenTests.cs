@@ -12,6 +12,9 @@ public sealed class DataDirectoryGoldenTests
     /// <summary>A build before release 1.0 wrote it, with the first format of the meta row and another chain hash.</summary>
     private const string Early = "data-v1";
 
+    /// <summary>Nodes of release 1.0 (d5c8987) wrote it, with RocksDB 7.8.3. Today's library opens their stores.</summary>
+    private const string FirstRelease = "data-v1.0";
+
     /// <summary>
     /// Nodes of release 1.2 (c5daea82) wrote it. It has three shards with one sequence, and <see cref="StoredUsersAndLeases"/>.
     /// </summary>
@@ -39,10 +42,9 @@ public sealed class DataDirectoryGoldenTests
     private static readonly string s_bulky = $"/v1/kv/{{{StoredUsersAndLeases.TagInQuarter(1)}}}/bulky";
 
     /// <summary>
-    /// The fixtures with two shards and no users. No fixture is ever changed. Nodes of release 1.0 (d5c8987) wrote data-v1.0, with
-    /// RocksDB 7.8.3; today's library opens their stores. Nodes of release 1.1 (d19a109) wrote data-v1.1.
+    /// The fixtures with two shards and no users. No fixture is ever changed. Nodes of release 1.1 (d19a109) wrote data-v1.1.
     /// </summary>
-    public static TheoryData<string> Fixtures => ["data-v1.0", "data-v1.1"];
+    public static TheoryData<string> Fixtures => [FirstRelease, "data-v1.1"];
 
     [Theory]
     [MemberData(nameof(Fixtures)), InlineData(Early), InlineData(WithUsers), InlineData(WithMerges), InlineData(Imported)]
@@ -60,13 +62,12 @@ public sealed class DataDirectoryGoldenTests
         Assert.Equal(DataDirectoryFixture.Text(fixture + ".inspect.txt"), await DataDirectoryFixture.InspectAsync(cluster));
     }
 
-    [Theory]
-    [MemberData(nameof(Fixtures))]
-    public async Task Nodes_start_on_the_directories_of_a_release_and_serve_what_they_hold(string fixture)
+    [Fact]
+    public async Task Nodes_start_on_the_directories_of_the_first_release_and_serve_what_they_hold()
     {
         await using TestCluster cluster = TestCluster.Make(3);
-        await StartOnAsync(fixture, cluster);
-        await ServeAsync(cluster, fixture, shards: 2);
+        await StartOnAsync(FirstRelease, cluster);
+        await ServeAsync(cluster, FirstRelease, shards: 2);
     }
 
     [Theory, Trait("Stage", "long")]
@@ -78,7 +79,7 @@ public sealed class DataDirectoryGoldenTests
         await ServeAndSplitAsync(cluster, fixture, shards: 2, nextShard: 3);
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task Keys_users_a_cross_shard_lease_and_twin_leases_of_release_1_2_hold_as_they_did()
     {
         await using TestCluster cluster = TestCluster.Make(3);
@@ -98,7 +99,7 @@ public sealed class DataDirectoryGoldenTests
         await ServeAndSplitAsync(cluster, WithUsers, shards: 3, nextShard: 4);
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_merge_that_release_1_3_began_ends_and_keeps_all_keys_history_users_and_leases()
     {
         await using TestCluster cluster = TestCluster.Make(3);
@@ -106,7 +107,7 @@ public sealed class DataDirectoryGoldenTests
         await EndMergeAsync(WithMerges, cluster);
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_cluster_that_release_1_4_imported_keeps_its_keys_quota_and_added_members_and_ends_its_merge()
     {
         await using TestCluster cluster = TestCluster.Make(3);
@@ -115,9 +116,22 @@ public sealed class DataDirectoryGoldenTests
         await CheckImportAsync(cluster);
     }
 
+    [Fact, Trait("Stage", "long")]
+    public Task A_cluster_of_release_1_5_also_keeps_its_zones_and_counts() => ServeWithZonesAsync(WithZones);
+
+    [Fact]
+    public Task A_cluster_of_the_last_release_keeps_all_that_it_holds() => ServeWithZonesAsync(Release16);
+
     [Theory]
     [InlineData(WithZones), InlineData(Release16)]
-    public async Task A_cluster_of_release_1_5_or_later_also_keeps_its_zones_and_counts(string fixture)
+    public async Task The_counts_that_a_release_saved_are_loaded(string fixture)
+    {
+        await using TestCluster cluster = TestCluster.Make(3);
+        DataDirectoryFixture.Extract(fixture, cluster.DirectoryPath);
+        StoredCounts.CheckLoaded(cluster.Nodes[0]);
+    }
+
+    private static async Task ServeWithZonesAsync(string fixture)
     {
         await using TestCluster cluster = TestCluster.Make(3);
         DataDirectoryFixture.Extract(fixture, cluster.DirectoryPath);
@@ -136,15 +150,6 @@ public sealed class DataDirectoryGoldenTests
         await EndMergeAsync(fixture, cluster);
         await CheckImportAsync(cluster);
         await StoredCounts.CheckServedAsync(cluster.Nodes[0]);
-    }
-
-    [Theory]
-    [InlineData(WithZones), InlineData(Release16)]
-    public async Task The_counts_that_a_release_saved_are_loaded(string fixture)
-    {
-        await using TestCluster cluster = TestCluster.Make(3);
-        DataDirectoryFixture.Extract(fixture, cluster.DirectoryPath);
-        StoredCounts.CheckLoaded(cluster.Nodes[0]);
     }
 
     private static async Task CheckImportAsync(TestCluster cluster)
@@ -269,7 +274,7 @@ public sealed class DataDirectoryGoldenTests
             Assert.Equal(DataDirectoryFixture.Text(Early + ".keys.txt"), await DataDirectoryFixture.KeysAsync(node));
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task Leases_locks_history_and_the_compaction_of_release_1_1_hold_as_they_did()
     {
         await using TestCluster cluster = TestCluster.Make(3);

@@ -48,7 +48,7 @@ public sealed class LeadershipReportTests
         Assert.Same(ErrorCode.UpgradeUnfinished, script.Ask(Script.Parse(["set", "Leaders", "1"])).Error);
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public void A_pin_goes_to_the_leader_and_is_reported_for_an_hour()
     {
         AgentNode node = At(Feature.Gathering.Version);

@@ -181,7 +181,7 @@ public sealed class SchedulerProperties
             }
         });
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public void Writes_at_the_threshold_spread_the_leaders_once_and_never_gather_them_again() =>
         ForSeeds(seed =>
         {

@@ -127,7 +127,7 @@ public sealed class BulkLoadTests : IDisposable
     public void Counts_out_of_range_are_malformed(uint revisions, int rows) =>
         Assert.Throws<MalformedException>(() => KvRequest.Decode(KvRequest.ExpireCommandAt(7, revisions, rows)));
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public void A_count_overtakes_a_load_of_ascending_keys()
     {
         for (int turn = 0; turn < 6; turn++)

@@ -225,7 +225,7 @@ public sealed class ShardPartsTests : IDisposable
         );
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public void A_long_purge_pauses_between_its_steps_only_while_the_shard_is_written()
     {
         SplitPurge purge = new(_shard, Versions);

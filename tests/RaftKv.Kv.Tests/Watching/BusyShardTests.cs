@@ -10,7 +10,7 @@ public sealed class BusyShardTests
     private const int RowsPerTurn = 4_000,
         Turns = 12;
 
-    [Theory]
+    [Theory, Trait("Stage", "long")]
     [InlineData("flag", false)]
     [InlineData("flag", true)]
     [InlineData("", false)]

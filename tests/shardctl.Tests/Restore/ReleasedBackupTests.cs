@@ -1,15 +1,25 @@
 namespace RaftKv.Shardctl.Tests.Restore;
 
-/// <summary>The shardctl of each release saved its backup from the cluster of the fixture with the same name.</summary>
+/// <summary>The shardctl of each release saved an encrypted backup of the cluster of the fixture with the same name.</summary>
 public sealed class ReleasedBackupTests
 {
     [Theory]
     [InlineData("data-v1.2", "101511", true)]
-    [InlineData("data-v1.3", "15304", false)]
-    [InlineData("data-v1.4", "5301", false)]
-    [InlineData("data-v1.5", "373", false)]
     [InlineData("data-v1.6", "373", false)]
-    public async Task An_encrypted_backup_verifies_and_restores_its_keys_users_and_leases(string fixture, string revision, bool hasTwins)
+    public Task The_first_and_the_last_backup_verify_and_restore_their_keys_users_and_leases(
+        string fixture,
+        string revision,
+        bool hasTwins
+    ) => VerifyAndRestoreAsync(fixture, revision, hasTwins);
+
+    [Theory, Trait("Stage", "long")]
+    [InlineData("data-v1.3", "15304")]
+    [InlineData("data-v1.4", "5301")]
+    [InlineData("data-v1.5", "373")]
+    public Task The_backups_between_them_verify_and_restore_too(string fixture, string revision) =>
+        VerifyAndRestoreAsync(fixture, revision, hasTwins: false);
+
+    private static async Task VerifyAndRestoreAsync(string fixture, string revision, bool hasTwins)
     {
         await using Workshop shop = new();
         string backup = shop.PathOf("backup.rkb");
