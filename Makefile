@@ -1,6 +1,5 @@
 # RaftKv. `make` alone lists the targets.
 
-SIM_SEEDS ?= 4
 SEEDS ?= 1000
 GOLDEN_SUITES ?= RaftKv.Raft.Tests RaftKv.Controller.Tests
 
@@ -8,7 +7,6 @@ simulator := artifacts/bin/RaftKv.Simulator/release/RaftKv.Simulator
 
 # For a user who is not root, tests/deps.sh unpacks etcd and Prometheus there.
 export PATH := $(PATH):$(CURDIR)/artifacts/tools/usr/bin
-export SIM_SEEDS
 export DOTNET_NOLOGO = 1
 export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 
