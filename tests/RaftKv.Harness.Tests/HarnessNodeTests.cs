@@ -4,13 +4,16 @@ using RaftKv.Harness.Cluster;
 namespace RaftKv.Harness.Tests;
 
 /// <summary>The harness reports how a process ended, whatever a fault does to the node afterwards.</summary>
-public sealed class HarnessNodeTests : IDisposable
+public sealed class HarnessNodeTests : IAsyncDisposable
 {
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("harness-tests-");
     private readonly MadeThings _made = MadeThings.Begin($"test-{Guid.NewGuid():N}");
+    private readonly List<HarnessNode> _nodes = [];
 
-    public void Dispose()
+    public async ValueTask DisposeAsync()
     {
+        // A process that is still starting would create its log while the directory is being deleted.
+        await Task.WhenAll(_nodes.Select(node => node.WaitForExitAsync()));
         _made.Forget();
         _directory.Delete(recursive: true);
     }
@@ -67,8 +70,9 @@ public sealed class HarnessNodeTests : IDisposable
         thread.Join();
     }
 
-    private HarnessNode Make(string script) =>
-        new(
+    private HarnessNode Make(string script)
+    {
+        HarnessNode node = new(
             0,
             "n1",
             new ClientEndpoint("127.0.0.1", 1),
@@ -77,4 +81,7 @@ public sealed class HarnessNodeTests : IDisposable
             ["sh", "-c", script],
             _made
         );
+        _nodes.Add(node);
+        return node;
+    }
 }
