@@ -228,15 +228,16 @@ public sealed class PlaygroundTests : IDisposable
     private sealed class Job : IDisposable
     {
         private static readonly TimeSpan Patience = TimeSpan.FromSeconds(90);
+        private readonly StartedProcesses _started = new();
         private readonly Process _process;
         private readonly List<string> _heard = [];
 
-        private Job(Process process) => _process = process;
+        private Job(ProcessStartInfo start) => _process = _started.Start(start);
 
         public int Id => _process.Id;
 
         public static Job Start(string program, string[] arguments) =>
-            new(Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true })!);
+            new(new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true });
 
         /// <summary>The next line that contains the text.</summary>
         public async Task<string> LineAsync(string text)
@@ -259,12 +260,6 @@ public sealed class PlaygroundTests : IDisposable
             return _process.ExitCode;
         }
 
-        public void Dispose()
-        {
-            if (!_process.HasExited)
-                _process.Kill(entireProcessTree: true);
-            _process.WaitForExit();
-            _process.Dispose();
-        }
+        public void Dispose() => _started.Dispose();
     }
 }

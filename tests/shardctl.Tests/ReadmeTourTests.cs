@@ -9,6 +9,7 @@ public sealed partial class ReadmeTourTests : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(90);
     private readonly string _directory = Directory.CreateTempSubdirectory("tour-").FullName;
+    private readonly StartedProcesses _processes = new();
 
     [Fact]
     public async Task The_tour_can_be_typed_as_it_stands()
@@ -26,7 +27,7 @@ public sealed partial class ReadmeTourTests : IDisposable
             Path.GetFullPath(Path.Combine(programs, "RaftKv.Node/release/RaftKv.Node"))
         );
 
-        using Process playground = Start("env", "--default-signal=INT", "bin/shardctl", "playground", "--client-port", $"{port}");
+        Process playground = Start("env", "--default-signal=INT", "bin/shardctl", "playground", "--client-port", $"{port}");
         using CancellationTokenSource startLimit = new(Patience);
         while (
             await playground.StandardOutput.ReadLineAsync(startLimit.Token) is { } line
@@ -36,7 +37,7 @@ public sealed partial class ReadmeTourTests : IDisposable
         string tour = DocumentExamples.Read("README.md").Split("\n## A tour\n")[1].Split("\n## ")[0];
         string commands = string.Concat(BlocksOf(tour, language: ""));
         commands = Port().Replace(commands, found => $"{port + int.Parse(found.Value, CultureInfo.InvariantCulture) - 2379}");
-        using Process shell = Start("bash", "-ec", commands);
+        Process shell = Start("bash", "-ec", commands);
         using CancellationTokenSource limit = new(Patience);
         string printed = await shell.StandardOutput.ReadToEndAsync(limit.Token);
         await shell.WaitForExitAsync(limit.Token);
@@ -61,6 +62,7 @@ public sealed partial class ReadmeTourTests : IDisposable
     {
         foreach (string file in Directory.GetFiles(_directory, "node.pid", SearchOption.AllDirectories))
             Kill(int.Parse(File.ReadAllText(file), CultureInfo.InvariantCulture));
+        _processes.Dispose();
         Directory.Delete(_directory, recursive: true);
     }
 
@@ -93,7 +95,7 @@ public sealed partial class ReadmeTourTests : IDisposable
     }
 
     private Process Start(string program, params string[] arguments) =>
-        Process.Start(new ProcessStartInfo(program, arguments) { WorkingDirectory = _directory, RedirectStandardOutput = true })!;
+        _processes.Start(new ProcessStartInfo(program, arguments) { WorkingDirectory = _directory, RedirectStandardOutput = true });
 
     [GeneratedRegex("^```([a-z]*)\n(.*?)^```$", RegexOptions.Multiline | RegexOptions.Singleline)]
     private static partial Regex Block();

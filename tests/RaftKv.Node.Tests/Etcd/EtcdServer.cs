@@ -50,10 +50,18 @@ internal sealed class EtcdServer : IAsyncDisposable
         string program = Prerequisites.Program("etcd", "etcd-server");
         EtcdServer server = new(program);
         using EtcdClient client = new(server.Url);
-        await Wait.UntilAsync("etcd serves", async () =>
-            (await client.CallAsync(new RangeRequest { Key = Google.Protobuf.ByteString.CopyFromUtf8("a") })).StartsWith('{')
-        );
-        return server;
+        try
+        {
+            await Wait.UntilAsync("etcd serves", async () =>
+                (await client.CallAsync(new RangeRequest { Key = Google.Protobuf.ByteString.CopyFromUtf8("a") })).StartsWith('{')
+            );
+            return server;
+        }
+        catch
+        {
+            await server.DisposeAsync();
+            throw;
+        }
     }
 
     public async ValueTask DisposeAsync()

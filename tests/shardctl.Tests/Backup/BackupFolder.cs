@@ -13,7 +13,7 @@ namespace RaftKv.Shardctl.Tests.Backup;
 internal sealed class BackupFolder : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(90);
-    private readonly List<Process> _started = [];
+    private readonly StartedProcesses _processes = new();
     private S3Server? _storage;
 
     public string Root { get; } = Directory.CreateTempSubdirectory("backup-").FullName;
@@ -59,8 +59,7 @@ internal sealed class BackupFolder : IDisposable
         foreach (var (name, value) in Variables)
             how.Environment[name] = value;
         how.Environment["PATH"] = $"{Path.GetDirectoryName(ShardctlUnderTest.Program)}:{how.Environment["PATH"]}";
-        _started.Add(Process.Start(how)!);
-        return _started[^1];
+        return _processes.Start(how);
     }
 
     /// <summary>Runs a command to its end, which must be a success.</summary>
@@ -115,13 +114,7 @@ internal sealed class BackupFolder : IDisposable
 
     public void Dispose()
     {
-        foreach (Process process in _started)
-        {
-            process.Kill(entireProcessTree: true);
-            process.WaitForExit();
-            process.Dispose();
-        }
-
+        _processes.Dispose();
         _storage?.DisposeAsync().AsTask().GetAwaiter().GetResult();
         Directory.Delete(Root, recursive: true);
     }

@@ -220,10 +220,13 @@ public sealed partial class BackupRunTests : IDisposable
         IEnumerable<string> lines = Block()
             .Matches(DocumentExamples.Read("docs/operating/backup.md"))
             .SelectMany(block => block.Groups[1].Value.TrimEnd().Split('\n'));
+        Process? drill = null;
         foreach (string line in lines)
         {
             bool isDrill = line.StartsWith("shardctl playground", StringComparison.Ordinal);
             Process command = _folder.Start(line.Replace("3379", $"{port}", StringComparison.Ordinal));
+            if (isDrill)
+                drill = command;
             if (isDrill || line.StartsWith("shardctl backup run", StringComparison.Ordinal))
             {
                 await BackupFolder.SaysAsync(command, isDrill ? "ready after" : "saved 1 key");
@@ -240,6 +243,8 @@ public sealed partial class BackupRunTests : IDisposable
             (await Shardctl.RunAsync("get", "greeting", "--endpoints", $"127.0.0.1:{port}")).Out,
             StringComparison.Ordinal
         );
+        Posix.Signal(drill!.Id, Posix.Terminate);
+        await drill.WaitForExitAsync(); // It waits for its nodes, which write in the folder.
     }
 
     public void Dispose() => _folder.Dispose();

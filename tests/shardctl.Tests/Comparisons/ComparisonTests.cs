@@ -9,41 +9,38 @@ public sealed class ComparisonTests : IDisposable
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(90);
     private static readonly string Program = Path.Combine(AppContext.BaseDirectory, "raftkv-compare");
     private readonly string _directory = Directory.CreateTempSubdirectory("comparison-").FullName;
+    private readonly StartedProcesses _processes = new();
 
-    public void Dispose() => Directory.Delete(_directory, recursive: true);
+    public void Dispose()
+    {
+        _processes.Dispose();
+        Directory.Delete(_directory, recursive: true);
+    }
 
     [Fact]
     [Trait("Stage", "long")]
     public async Task Ctrl_C_ends_every_server_and_deletes_its_data()
     {
-        using Process comparison = Start("grpc-puts", "--peer", "none", "--seconds", "600");
-        try
-        {
-            await LineAsync(comparison, "round 1 of");
-            int[] servers =
-            [
-                .. Directory
-                    .GetFiles(_directory, "node.pid", SearchOption.AllDirectories)
-                    .Select(file => int.Parse(File.ReadAllText(file), CultureInfo.InvariantCulture)),
-            ];
-            Assert.Equal(3, servers.Length);
-            Posix.Signal(comparison.Id, Posix.Interrupt);
-            await LineAsync(comparison, "stopped; what was started has been ended");
-            Assert.Equal(ExitCode.Error, await EndAsync(comparison));
-            Assert.All(servers, id => Assert.False(Directory.Exists($"/proc/{id}"), $"process {id} is left"));
-            Assert.Empty(Directory.GetFileSystemEntries(_directory));
-        }
-        finally
-        {
-            if (!comparison.HasExited)
-                comparison.Kill(entireProcessTree: true);
-        }
+        Process comparison = Start("grpc-puts", "--peer", "none", "--seconds", "600");
+        await LineAsync(comparison, "round 1 of");
+        int[] servers =
+        [
+            .. Directory
+                .GetFiles(_directory, "node.pid", SearchOption.AllDirectories)
+                .Select(file => int.Parse(File.ReadAllText(file), CultureInfo.InvariantCulture)),
+        ];
+        Assert.Equal(3, servers.Length);
+        Posix.Signal(comparison.Id, Posix.Interrupt);
+        await LineAsync(comparison, "stopped; what was started has been ended");
+        Assert.Equal(ExitCode.Error, await EndAsync(comparison));
+        Assert.All(servers, id => Assert.False(Directory.Exists($"/proc/{id}"), $"process {id} is left"));
+        Assert.Empty(Directory.GetFileSystemEntries(_directory));
     }
 
     [Fact, Trait("Stage", "long")]
     public async Task It_measures_clusters_of_its_own_and_shows_every_figure()
     {
-        using Process comparison = Start(
+        Process comparison = Start(
             "grpc-puts",
             "--peer",
             "none",
@@ -68,7 +65,7 @@ public sealed class ComparisonTests : IDisposable
     [Fact, Trait("Stage", "long")]
     public async Task A_bench_of_recovery_reads_the_restored_keys_after_two_nodes_are_lost()
     {
-        using Process comparison = Start("recovery", "--scale", "0.001", "--rounds", "1");
+        Process comparison = Start("recovery", "--scale", "0.001", "--rounds", "1");
         Task<string> output = comparison.StandardOutput.ReadToEndAsync();
         await LineAsync(comparison, "round 1 of 1");
         Assert.Equal(ExitCode.Ok, await EndAsync(comparison));
@@ -81,7 +78,7 @@ public sealed class ComparisonTests : IDisposable
     [Fact, Trait("Stage", "long")]
     public async Task A_bench_of_imports_shows_the_rates_of_import_and_restore()
     {
-        using Process comparison = Start("import", "--scale", "0.001", "--rounds", "1", "--peer", "none");
+        Process comparison = Start("import", "--scale", "0.001", "--rounds", "1", "--peer", "none");
         Task<string> output = comparison.StandardOutput.ReadToEndAsync();
         Assert.Equal(ExitCode.Ok, await EndAsync(comparison));
         string shown = await output;
@@ -93,7 +90,7 @@ public sealed class ComparisonTests : IDisposable
     [Fact, Trait("Stage", "long")]
     public async Task A_bench_of_backups_under_load_shows_the_lag_and_the_first_base()
     {
-        using Process comparison = Start("backup-load", "--scale", "0.001", "--rounds", "1", "--seconds", "1", "--first-warm-up", "1");
+        Process comparison = Start("backup-load", "--scale", "0.001", "--rounds", "1", "--seconds", "1", "--first-warm-up", "1");
         Task<string> output = comparison.StandardOutput.ReadToEndAsync();
         await LineAsync(comparison, "beside 'backup run'");
         Assert.Equal(ExitCode.Ok, await EndAsync(comparison));
@@ -108,9 +105,9 @@ public sealed class ComparisonTests : IDisposable
     {
         Prerequisites.Program("gcc", "gcc");
         string store = Path.Combine(_directory, "store");
-        using Process first = Start("large", "--large-store", store, "--large-phases", "fill", "--large-mib", "100");
+        Process first = Start("large", "--large-store", store, "--large-phases", "fill", "--large-mib", "100");
         Assert.Equal(ExitCode.Ok, await EndAsync(first));
-        using Process second = Start("large", "--large-store", store, "--large-phases", "fill,count", "--large-mib", "101");
+        Process second = Start("large", "--large-store", store, "--large-phases", "fill,count", "--large-mib", "101");
         Task<string> output = second.StandardOutput.ReadToEndAsync();
         await LineAsync(second, "from 100 to 101 MiB");
         Assert.Equal(ExitCode.Ok, await EndAsync(second));
@@ -121,7 +118,7 @@ public sealed class ComparisonTests : IDisposable
     [Fact, Trait("Stage", "long")]
     public async Task The_client_bench_compares_three_client_libraries()
     {
-        using Process comparison = Start(
+        Process comparison = Start(
             "client",
             "--rounds",
             "1",
@@ -147,13 +144,13 @@ public sealed class ComparisonTests : IDisposable
     /// Started through env, because a test program in the background of a script ignores SIGINT, and its children inherit that.
     /// </summary>
     private Process Start(params string[] arguments) =>
-        Process.Start(
+        _processes.Start(
             new ProcessStartInfo("env", ["--default-signal=INT", Program, "run", "--dir", _directory, .. arguments])
             {
                 RedirectStandardOutput = true,
                 RedirectStandardError = true,
             }
-        )!;
+        );
 
     /// <summary>Waits until the comparison reports this progress.</summary>
     private static async Task LineAsync(Process process, string text)

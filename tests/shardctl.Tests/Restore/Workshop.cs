@@ -6,7 +6,7 @@ namespace RaftKv.Shardctl.Tests.Restore;
 /// <summary>A directory in which a test runs a real etcd, etcdctl, shell scripts and restored nodes. All of them end with it.</summary>
 internal sealed class Workshop : IAsyncDisposable
 {
-    private readonly List<Process> _processes = [];
+    private readonly StartedProcesses _processes = new();
     private readonly List<NodeUnderTest> _nodes = [];
     private readonly TestCluster _cluster = TestCluster.Make(nodes: 0);
 
@@ -145,8 +145,7 @@ internal sealed class Workshop : IAsyncDisposable
             start.Environment.Remove(name);
         start.Environment["ETCDCTL_API"] = "3";
         start.Environment["PATH"] = $"{Programs()}:{start.Environment["PATH"]}";
-        _processes.Add(Process.Start(start)!);
-        return _processes[^1];
+        return _processes.Start(start);
     }
 
     public static async Task<Shardctl.Ended> EndOfAsync(Process process)
@@ -162,14 +161,7 @@ internal sealed class Workshop : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        foreach (Process process in _processes)
-        {
-            if (!process.HasExited)
-                process.Kill(entireProcessTree: true);
-            await process.WaitForExitAsync();
-            process.Dispose();
-        }
-
+        _processes.Dispose();
         await _cluster.DisposeAsync();
     }
 
