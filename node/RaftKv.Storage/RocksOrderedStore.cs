@@ -41,6 +41,12 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     /// <summary>Held during a flush, so that the store is not closed meanwhile.</summary>
     private readonly Lock _flush = new();
 
+    /// <summary>
+    /// Held while the throttle's figures are read. Otherwise that read could hold the last reference, and close the database after
+    /// <see cref="Dispose"/> has returned.
+    /// </summary>
+    private readonly Lock _measuring = new();
+
     /// <summary>Held while memtables are written, searched or switched, and never during disk I/O.</summary>
     private readonly Lock _gate = new();
 
@@ -63,6 +69,9 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
 
     /// <summary>Whether the store is already queued for the <see cref="FlushThread"/>.</summary>
     private bool _isFlushAsked;
+
+    /// <summary>Set by <see cref="Dispose"/> under <see cref="_measuring"/>.</summary>
+    private bool _isClosing;
 
     /// <param name="options">Null for a read-only store.</param>
     private RocksOrderedStore(RocksEnvironment environment, RocksDatabaseHandle database, string path, RocksStoreOptions? options)
@@ -387,6 +396,8 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         _loaders.Close();
         _environment.Remove(this);
         _reclaim.Dispose();
+        lock (_measuring)
+            _isClosing = true;
         lock (_flush)
         {
             FlushUnlessFailed();
@@ -451,18 +462,14 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     {
         (int Files, long Mebibytes) level = default;
         long excessMebibytes = 0;
-        try
+        lock (_measuring)
         {
             // A failed store must not stay throttled: it would get no more writes, and so would never report its failure.
-            if (_failure is null && Options is not null)
+            if (!_isClosing && _failure is null && Options is not null)
             {
-                // Both values are assigned together, so that neither is set if the store closes in between.
-                (level, excessMebibytes) = (SizeOfLevel(0), ExcessOfFirstLevel(Options) >> 20);
+                level = SizeOfLevel(0);
+                excessMebibytes = ExcessOfFirstLevel(Options) >> 20;
             }
-        }
-        catch (ObjectDisposedException)
-        {
-            // Closed meanwhile.
         }
 
         _throttle.OnLook(Environment.TickCount64, level.Files, level.Mebibytes, excessMebibytes);

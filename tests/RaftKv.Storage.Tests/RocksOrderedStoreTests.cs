@@ -220,6 +220,33 @@ public sealed class RocksOrderedStoreTests : IDisposable
     }
 
     [Fact]
+    public void A_disposed_store_opens_again_at_once_although_its_throttle_was_being_updated()
+    {
+        RocksOrderedStore store = _stores.Open();
+        using CancellationTokenSource end = new();
+        Thread updater = new(() =>
+        {
+            while (!end.IsCancellationRequested)
+                Volatile.Read(ref store).UpdateThrottle();
+        });
+        updater.Start();
+        try
+        {
+            for (int round = 0; round < 60; round++)
+            {
+                store.Dispose();
+                Volatile.Write(ref store, _stores.Open());
+            }
+        }
+        finally
+        {
+            end.Cancel();
+            updater.Join();
+            store.Dispose();
+        }
+    }
+
+    [Fact]
     public void Environment_may_be_disposed_before_its_stores()
     {
         var environment = new RocksEnvironment(1024 * 1024);
