@@ -85,6 +85,7 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
         await StartAsync();
         try
         {
+            WireJsonWriter text = new(Response.BodyWriter);
             string before = $"{{ \"header\": {s_formatter.Format(rest.Header)}, \"kvs\": [ ";
             await foreach (ReadOnlyMemory<byte> piece in rows)
             {
@@ -93,14 +94,15 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
                 int at = 0;
                 while (at < piece.Length)
                 {
-                    at += WriteFirstRow(before, piece[at..]);
+                    text.Write(before);
+                    at += WriteFirstRow(text, piece.Span[at..]);
                     before = ", ";
                     if (Response.BodyWriter.UnflushedBytes >= ClientFlow.PieceBytes)
                         await FlushAsync(gone);
                 }
             }
 
-            WriteText($" ], {(rest.More ? "\"more\": true, " : "")}\"count\": \"{rest.Count}\" }}");
+            text.Write($" ], {(rest.More ? "\"more\": true, " : "")}\"count\": \"{rest.Count}\" }}");
         }
         catch
         {
@@ -115,12 +117,14 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
         await SendLinesAsync(gone);
         try
         {
+            WireJsonWriter framing = new(Response.BodyWriter);
+
             // A chunk begins with its length, so the line is formatted twice: first only to measure it.
             if (_framesChunks)
-                WriteText($"{await FormatAsync(target: null):x}\r\n");
+                framing.Write($"{await FormatAsync(target: null):x}\r\n");
             await FormatAsync(Response.BodyWriter);
             if (_framesChunks)
-                WriteText("\r\n");
+                framing.Write("\r\n");
         }
         catch
         {
@@ -130,14 +134,14 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
 
         async Task<long> FormatAsync(IBufferWriter<byte>? target)
         {
-            using AsciiWriter text = new(target);
+            WireJsonWriter text = new(target);
 
             // The closing " }" of the formatted response is cut off, so that the events can follow.
             string before = $"{{\"result\":{s_formatter.Format(rest)[..^2]}, \"events\": [ ";
             foreach (ReadOnlyMemory<byte> change in events)
             {
                 text.Write(before);
-                s_formatter.Format(Event.Parser.ParseFrom(change.Span), text);
+                text.Write(Event.Descriptor, change.Span);
                 before = ", ";
                 if (Response.BodyWriter.UnflushedBytes >= ClientFlow.PieceBytes)
                     await FlushAsync(gone);
@@ -196,14 +200,11 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
         return bytes.GetBuffer().AsMemory(0, (int)bytes.Length);
     }
 
-    /// <summary>Writes the text and then the first of the rows as JSON. Returns the encoded size of that row.</summary>
-    private int WriteFirstRow(string before, ReadOnlyMemory<byte> rows)
+    /// <summary>Writes the first of the rows as JSON. Returns the encoded size of that row.</summary>
+    private static int WriteFirstRow(WireJsonWriter text, ReadOnlySpan<byte> rows)
     {
-        int bytes = EtcdWire.FirstRowOf(rows).Bytes;
-        WriteText(before);
-        WriteText(s_formatter.Format(RangeResponse.Parser.ParseFrom(rows.Span[..bytes]).Kvs[0]));
-        return bytes;
+        Range row = EtcdWire.FirstFieldOf(rows);
+        text.Write(KeyValue.Descriptor, rows[row]);
+        return row.End.Value;
     }
-
-    private void WriteText(string text) => Response.BodyWriter.Write(Encoding.UTF8.GetBytes(text));
 }

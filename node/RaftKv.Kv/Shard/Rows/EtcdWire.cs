@@ -80,15 +80,16 @@ public static class EtcdWire
         return (fields[FirstFieldOf(fields.Span)], row.End.Value);
     }
 
-    /// <summary>How many bytes <see cref="WriteRow"/> writes.</summary>
-    internal static int SizeOfRow(int keyBytes, in KeyVersion version, int valueBytes) =>
-        SizeOfBlock(LengthOf(keyBytes, version, valueBytes));
-
-    private static Range FirstFieldOf(ReadOnlySpan<byte> message)
+    /// <summary>Locates the content of a message's first field, which must have a length.</summary>
+    public static Range FirstFieldOf(ReadOnlySpan<byte> message)
     {
         ProtoReader reader = new(message, static problem => new MalformedException(problem));
         return reader.MoveNext() ? reader.Range : throw new MalformedException("an empty row");
     }
+
+    /// <summary>How many bytes <see cref="WriteRow"/> writes.</summary>
+    internal static int SizeOfRow(int keyBytes, in KeyVersion version, int valueBytes) =>
+        SizeOfBlock(LengthOf(keyBytes, version, valueBytes));
 
     private static int LengthOf(int keyBytes, in KeyVersion version, int valueBytes) =>
         SizeOfBlock(keyBytes)
