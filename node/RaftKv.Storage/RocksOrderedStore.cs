@@ -71,7 +71,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     private bool _isFlushAsked;
 
     /// <summary>Set by <see cref="Dispose"/> under <see cref="_measuring"/>.</summary>
-    private bool _isClosing;
+    private volatile bool _isClosing;
 
     /// <param name="options">Null for a read-only store.</param>
     private RocksOrderedStore(RocksEnvironment environment, RocksDatabaseHandle database, string path, RocksStoreOptions? options)
@@ -417,7 +417,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
 
     private void AskForFlush()
     {
-        using RocksDatabaseHandle.UseScope use = _database.Use();
+        ObjectDisposedException.ThrowIf(_isClosing, this);
         _memory?.OnFlushAsked();
         if (!Interlocked.Exchange(ref _isFlushAsked, true))
             _environment.Flushes.Add(this);
