@@ -244,7 +244,7 @@ public sealed partial class BackupRunTests : IDisposable
             StringComparison.Ordinal
         );
         Posix.Signal(drill!.Id, Posix.Terminate);
-        await drill.WaitForExitAsync(); // It waits for its nodes, which write in the folder.
+        await drill.WaitForExitAsync().WaitAsync(Wait.Limit); // It waits for its nodes, which write in the folder.
     }
 
     public void Dispose() => _folder.Dispose();
