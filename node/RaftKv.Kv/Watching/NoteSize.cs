@@ -32,8 +32,8 @@ internal readonly record struct NoteSize(long Bytes, long LargestBytes, int Coun
     /// at most <c>LargeNoteBytes</c> of them are buffered.
     /// </summary>
     /// <param name="isParsed">
-    /// Whether the stream parses the events and encodes them again. Its buffer then counts twice. It also holds one event in its parsed and
-    /// encoded forms, which is estimated at 2.5 times the largest event.
+    /// Whether the stream parses the events and encodes them again. Its buffer then counts twice. It may also hold one event in its parsed
+    /// and encoded forms, which is estimated at 2.5 times the largest event.
     /// </param>
     public long BufferBytes(WatchOptions options, bool isParsed)
     {

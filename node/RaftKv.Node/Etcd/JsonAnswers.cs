@@ -1,6 +1,6 @@
 using System.Buffers;
-using System.Text;
 using Google.Protobuf;
+using Google.Protobuf.Reflection;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
@@ -18,6 +18,9 @@ namespace RaftKv.Node.Etcd;
 internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
 {
     private const string ContentType = "application/json";
+
+    /// <summary>A chunk adds its length, in at most eight digits, and two line ends.</summary>
+    private const int MaxFramingBytes = 12;
 
     private static readonly JsonFormatter s_formatter = new(JsonFormatter.Settings.Default.WithPreserveProtoFieldNames(true));
 
@@ -44,12 +47,8 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
 
     public override void ExpectEvents() => _framesChunks = HttpProtocol.IsHttp11(Response.HttpContext.Request.Protocol);
 
-    public override void Write(IMessage message, ReadOnlySpan<byte> moreFields = default)
-    {
-        if (!moreFields.IsEmpty)
-            message.MergeFrom(moreFields);
-        WriteLine("result", s_formatter.Format(message));
-    }
+    public override void Write(IMessage message, ReadOnlySpan<byte> moreFields = default) =>
+        WriteLine("result", s_formatter.Format(message), message.Descriptor, moreFields);
 
     /// <summary>Sends a message as the whole document, or as the next line if a stream has already started.</summary>
     public override Task WriteWholeAsync(IMessage message, IReadOnlyList<ReadOnlyMemory<byte>> moreFields, CancellationToken gone)
@@ -159,10 +158,30 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
     }
 
     /// <summary>Queues the line <c>{"member":json}</c> for the next flush.</summary>
-    public void WriteLine(string member, string json)
+    /// <param name="type">If the JSON is a formatted message, its type. The encoded <paramref name="moreFields"/> are then added.</param>
+    public void WriteLine(string member, string json, MessageDescriptor? type = null, ReadOnlySpan<byte> moreFields = default)
     {
-        string line = $"{{\"{member}\":{json}}}\n";
-        Enqueue(Encoding.UTF8.GetBytes(_framesChunks ? $"{Encoding.UTF8.GetByteCount(line):x}\r\n{line}\r\n" : line));
+        // The line is measured first, for the size of its buffer and the length of its chunk.
+        WireJsonWriter measured = new(target: null);
+        WriteTo(measured, moreFields);
+        ArrayBufferWriter<byte> line = new((int)measured.Bytes + MaxFramingBytes);
+        WireJsonWriter text = new(line);
+        if (_framesChunks)
+            text.Write($"{measured.Bytes:x}\r\n");
+        WriteTo(text, moreFields);
+        if (_framesChunks)
+            text.Write("\r\n");
+        Enqueue(line.WrittenMemory);
+
+        void WriteTo(WireJsonWriter writer, ReadOnlySpan<byte> fields)
+        {
+            writer.Write($"{{\"{member}\":");
+            if (type is null)
+                writer.Write(json);
+            else
+                writer.Write(type, fields, json);
+            writer.Write("}\n");
+        }
     }
 
     /// <summary>

@@ -9,8 +9,8 @@ using RaftKv.MultiRaft.Wire;
 namespace RaftKv.Node.Etcd;
 
 /// <summary>
-/// Converts encoded rows and events to JSON, straight into a response's buffers, and counts the bytes. If the target is null, it only
-/// counts them.
+/// Converts encoded rows, events and pieces of snapshots to JSON, straight into the target, and counts the bytes. If the target is null, it
+/// only counts them.
 /// </summary>
 /// <remarks>
 /// The text is that of <see cref="JsonFormatter"/>, which needs a parsed copy of each value and its base64 as a string. A crowd's copies
@@ -19,30 +19,50 @@ namespace RaftKv.Node.Etcd;
 internal sealed class WireJsonWriter(IBufferWriter<byte>? target)
 {
     private const int Base64GroupBytes = 4;
+    private const string EmptyObject = "{ }";
+    private const string ObjectEnd = " }";
 
     public long Bytes { get; private set; }
 
     public void Write(ReadOnlySpan<char> text) =>
         Bytes += target is null ? Encoding.UTF8.GetByteCount(text) : Encoding.UTF8.GetBytes(text, target);
 
-    /// <summary>Writes a message that has no repeated fields. Unknown fields are left out.</summary>
-    public void Write(MessageDescriptor type, ReadOnlySpan<byte> message)
+    /// <summary>Writes a message as an object. Unknown fields are left out, and the items of a repeated field must be adjacent.</summary>
+    /// <param name="firstMembers">A JSON object as the formatter writes it. The message's fields are added to its members.</param>
+    public void Write(MessageDescriptor type, ReadOnlySpan<byte> message, string firstMembers = EmptyObject)
     {
         ProtoReader reader = new(message, static problem => new MalformedException(problem));
-        string before = " \"";
-        Write("{");
+        Write(firstMembers.AsSpan(..^ObjectEnd.Length));
+        string separator = firstMembers == EmptyObject ? " " : ", ";
+        FieldDescriptor? last = null;
         while (reader.MoveNext())
         {
             if (type.FindFieldByNumber((int)reader.Field) is not { } field)
                 continue;
-            Write(before);
-            Write(field.Name);
-            Write("\": ");
+            if (field != last)
+                EndField(last);
+            Write(separator);
+            if (field != last)
+                BeginField(field);
             WriteValue(field, reader);
-            before = ", \"";
+            (last, separator) = (field, ", ");
         }
 
-        Write(" }");
+        EndField(last);
+        Write(ObjectEnd);
+    }
+
+    private void BeginField(FieldDescriptor field)
+    {
+        Write("\"");
+        Write(field.Name);
+        Write(field.IsRepeated ? "\": [ " : "\": ");
+    }
+
+    private void EndField(FieldDescriptor? field)
+    {
+        if (field is { IsRepeated: true })
+            Write(" ]");
     }
 
     private void WriteValue(FieldDescriptor field, in ProtoReader reader)

@@ -40,6 +40,18 @@ public sealed class JsonAnswersTests
         return AssertFrugalAsync(rows.Length, () => answers.WriteRowsAsync(rest, rows.Length, new[] { rows }.ToAsyncEnumerable(), default));
     }
 
+    [Fact]
+    public Task The_encoded_fields_of_a_message_allocate_only_their_line()
+    {
+        byte[] fields = new SnapshotResponse { Blob = s_large.Value }.ToByteArray();
+        JsonAnswers answers = AnswersTo(Stream.Null, "HTTP/1.1");
+        return AssertFrugalAsync(fields.Length, () =>
+        {
+            answers.Write(new SnapshotResponse { RemainingBytes = 1 }, fields);
+            return Task.CompletedTask;
+        });
+    }
+
     // The lengths leave every remainder of base64's groups of three, in one buffer and across several.
     [Theory]
     [InlineData(0)]
@@ -77,10 +89,12 @@ public sealed class JsonAnswersTests
         JsonAnswers answers = AnswersTo(body, "HTTP/1.1");
         answers.ExpectEvents();
         await answers.WriteEventsAsync(new() { WatchId = 1 }, events.Select(change => (ReadOnlyMemory<byte>)change.ToByteArray()), default);
+        answers.Write(new WatchResponse { WatchId = 1 }, new WatchResponse { Events = { events } }.ToByteArray());
         await answers.FlushAsync(default);
 
         string line = $"{{\"result\":{s_formatter.Format(new WatchResponse { WatchId = 1, Events = { events } })}}}\n";
-        Assert.Equal($"{line.Length:x}\r\n{line}\r\n", Encoding.UTF8.GetString(body.ToArray()));
+        string chunk = $"{line.Length:x}\r\n{line}\r\n";
+        Assert.Equal(chunk + chunk, Encoding.UTF8.GetString(body.ToArray()));
     }
 
     private static JsonAnswers AnswersTo(Stream body, string protocol) =>
