@@ -33,12 +33,12 @@ public sealed record LoadResult(
 
     /// <summary>
     /// How many cores other processes of this machine kept busy meanwhile. Null when it is not known what the servers used. It means
-    /// nothing if some servers run on other machines. Servers' CPU times grow in steps, so it may be a little below 0.
+    /// nothing if some servers run on other machines. The times are sampled at different moments, so a negative result counts as 0.
     /// </summary>
     public double? OthersBusyCores =>
         Servers.Count == 0 || Servers.Any(server => server.CpuMicros is null)
             ? null
-            : (MachineCpuMicros - ClientCpuMicros - Servers.Sum(server => server.CpuMicros!.Value)) / Elapsed.TotalMicroseconds;
+            : Math.Max(0, MachineCpuMicros - ClientCpuMicros - Servers.Sum(server => server.CpuMicros!.Value)) / Elapsed.TotalMicroseconds;
 
     /// <summary>
     /// A sum over the servers, divided by the operations that succeeded. Null when one server's part is not known, or nothing succeeded.

@@ -65,6 +65,10 @@ public sealed class LoadTextTests
     }
 
     [Fact]
+    public void Other_processes_use_no_less_than_nothing_although_the_servers_are_sampled_for_longer() =>
+        Assert.Equal(0, Sample.Output(1_000, Sample.Server("n1", cpuMicros: 3_100_000)).OthersBusyCores);
+
+    [Fact]
     public void A_run_without_a_success_has_no_figures_per_operation()
     {
         LoadOutput output = Sample.Output(0, Sample.Server("n1"));

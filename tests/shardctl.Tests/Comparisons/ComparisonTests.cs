@@ -57,6 +57,7 @@ public sealed class ComparisonTests : IDisposable
         await LineAsync(comparison, "round 1 of 1");
         Assert.Equal(ExitCode.Ok, await EndAsync(comparison));
         string shown = await output;
+        TestContext.Current.TestOutputHelper!.WriteLine(shown); // A failed assertion shows only its beginning.
         Assert.Contains("grpc-puts: puts over gRPC", shown, StringComparison.Ordinal);
         Assert.Matches(@"4 clients, a connection each +raftkv( +\d[\d.]*){9}\n", shown);
         Assert.Empty(Directory.GetFileSystemEntries(_directory));
