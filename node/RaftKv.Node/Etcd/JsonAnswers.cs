@@ -1,6 +1,5 @@
 using System.Buffers;
 using Google.Protobuf;
-using Google.Protobuf.Reflection;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
@@ -18,6 +17,7 @@ namespace RaftKv.Node.Etcd;
 internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
 {
     private const string ContentType = "application/json";
+    private const string ResultStart = "{\"result\":";
 
     /// <summary>A chunk adds its length, in at most eight digits, and two line ends.</summary>
     private const int MaxFramingBytes = 12;
@@ -47,30 +47,28 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
 
     public override void ExpectEvents() => _framesChunks = HttpProtocol.IsHttp11(Response.HttpContext.Request.Protocol);
 
-    public override void Write(IMessage message, ReadOnlySpan<byte> moreFields = default) =>
-        WriteLine("result", s_formatter.Format(message), message.Descriptor, moreFields);
+    public override void Write(IMessage message, ReadOnlySpan<byte> moreFields = default)
+    {
+        byte[] encoded = message.ToByteArray();
+        QueueLine(moreFields, (text, fields) =>
+        {
+            text.Write(ResultStart);
+            text.Write(message.Descriptor, encoded, fields);
+            text.Write("}\n");
+        });
+    }
 
-    /// <summary>Sends a message as the whole document, or as the next line if a stream has already started.</summary>
+    /// <summary>Writes the line that ends a stream which has failed.</summary>
+    public void WriteError(string json) => QueueLine([], (text, _) => text.Write($"{{\"error\":{json}}}\n"));
+
+    /// <summary>Sends a message as the whole document. Only RangeStream writes several, and the gateway does not serve it.</summary>
     public override Task WriteWholeAsync(IMessage message, IReadOnlyList<ReadOnlyMemory<byte>> moreFields, CancellationToken gone)
     {
         ArrayBufferWriter<byte> fields = new(1 + moreFields.Sum(static piece => piece.Length));
         foreach (ReadOnlyMemory<byte> piece in moreFields)
             fields.Write(piece.Span);
         message.MergeFrom(fields.WrittenSpan);
-        if (!Response.HasStarted)
-            return ApiResponse.WriteBytesAsync(Response.HttpContext, DocumentOf(message), ContentType);
-
-        // The line is formatted straight into bytes. As a string, it would take several times its size.
-        using MemoryStream line = new(capacity: fields.WrittenCount / 2 * 3);
-        using (StreamWriter text = new(line, leaveOpen: true))
-        {
-            text.Write("{\"result\":");
-            s_formatter.Format(message, text);
-            text.Write("}\n");
-        }
-
-        Enqueue(line.GetBuffer().AsMemory(0, (int)line.Length));
-        return SendLinesAsync(gone);
+        return ApiResponse.WriteBytesAsync(Response.HttpContext, DocumentOf(message), ContentType);
     }
 
     /// <summary>Writes a range response as one document, while its rows arrive in pieces. An empty piece asks for a flush.</summary>
@@ -134,9 +132,9 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
         async Task<long> FormatAsync(IBufferWriter<byte>? target)
         {
             WireJsonWriter text = new(target);
-
-            // The closing " }" of the formatted response is cut off, so that the events can follow.
-            string before = $"{{\"result\":{s_formatter.Format(rest)[..^2]}, \"events\": [ ";
+            text.Write(ResultStart);
+            string separator = text.Begin(WatchResponse.Descriptor, rest.ToByteArray());
+            string before = $"{separator}\"events\": [ ";
             foreach (ReadOnlyMemory<byte> change in events)
             {
                 text.Write(before);
@@ -157,33 +155,6 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
         await base.FlushAsync(gone);
     }
 
-    /// <summary>Queues the line <c>{"member":json}</c> for the next flush.</summary>
-    /// <param name="type">If the JSON is a formatted message, its type. The encoded <paramref name="moreFields"/> are then added.</param>
-    public void WriteLine(string member, string json, MessageDescriptor? type = null, ReadOnlySpan<byte> moreFields = default)
-    {
-        // The line is measured first, for the size of its buffer and the length of its chunk.
-        WireJsonWriter measured = new(target: null);
-        WriteTo(measured, moreFields);
-        ArrayBufferWriter<byte> line = new((int)measured.Bytes + MaxFramingBytes);
-        WireJsonWriter text = new(line);
-        if (_framesChunks)
-            text.Write($"{measured.Bytes:x}\r\n");
-        WriteTo(text, moreFields);
-        if (_framesChunks)
-            text.Write("\r\n");
-        Enqueue(line.WrittenMemory);
-
-        void WriteTo(WireJsonWriter writer, ReadOnlySpan<byte> fields)
-        {
-            writer.Write($"{{\"{member}\":");
-            if (type is null)
-                writer.Write(json);
-            else
-                writer.Write(type, fields, json);
-            writer.Write("}\n");
-        }
-    }
-
     /// <summary>
     /// Sends the queued lines, and the final empty chunk if this class frames the chunks. Call this at the end of every answer.
     /// </summary>
@@ -202,6 +173,21 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
             _lineBytes -= line.Length;
             await Response.HttpContext.SendChunkAsync(line, _lineBytes, gone);
         }
+    }
+
+    /// <summary>Queues a line for the next flush. It is written twice: first only to measure it, for its buffer and its chunk.</summary>
+    private void QueueLine(ReadOnlySpan<byte> fields, Action<WireJsonWriter, ReadOnlySpan<byte>> write)
+    {
+        WireJsonWriter measured = new(target: null);
+        write(measured, fields);
+        ArrayBufferWriter<byte> line = new((int)measured.Bytes + MaxFramingBytes);
+        WireJsonWriter text = new(line);
+        if (_framesChunks)
+            text.Write($"{measured.Bytes:x}\r\n");
+        write(text, fields);
+        if (_framesChunks)
+            text.Write("\r\n");
+        Enqueue(line.WrittenMemory);
     }
 
     private void Enqueue(ReadOnlyMemory<byte> line)

@@ -42,7 +42,7 @@ internal sealed class JsonGateway(EtcdMethods methods, BodyReader bodies)
         catch (Exception exception) when (StatusOf(exception, call) is { } status)
         {
             if (http.Response.HasStarted)
-                answers.WriteLine("error", JsonSerializer.Serialize(ProblemOf(status), ApiJson.Readable.EtcdProblemJson));
+                answers.WriteError(JsonSerializer.Serialize(ProblemOf(status), ApiJson.Readable.EtcdProblemJson));
             else
                 await AnswerAsync(http, status);
         }

@@ -1,9 +1,8 @@
 using System.Security.Cryptography;
+using Google.Protobuf;
 using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Kv;
-using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Services;
 using RaftKv.Node.Web;
@@ -41,7 +40,6 @@ internal sealed class SnapshotCall(EtcdHeaders headers, EtcdSnapshots snapshots,
     private async Task SendAsync(Stream file, ResponseHeader header, EtcdAnswers answers, EtcdCall call, Caller caller)
     {
         byte[] piece = new byte[ClientFlow.PieceBytes];
-        ByteWriter blob = new();
 
         // This timer restarts with each piece. If it fires, the client has stalled, and its request is aborted.
         using CancellationTokenSource stalled = new();
@@ -58,16 +56,14 @@ internal sealed class SnapshotCall(EtcdHeaders headers, EtcdSnapshots snapshots,
 
             // The permission is checked for each piece, because it may be revoked during a long download.
             access.Demand(caller, AccessAction.BackUp);
-            blob.Clear();
-            EtcdWire.WriteField(blob, SnapshotResponse.BlobFieldNumber, piece.AsSpan(0, read));
             answers.Write(
                 new SnapshotResponse
                 {
                     Header = header,
                     RemainingBytes = (ulong)Math.Max(0, databaseBytes - file.Position),
                     Version = MaintenanceCalls.EtcdVersion,
-                },
-                blob.Written
+                    Blob = UnsafeByteOperations.UnsafeWrap(piece.AsMemory(0, read)),
+                }
             );
             stalled.CancelAfter(patience);
             await answers.FlushAsync(caller.Gone);

@@ -3,13 +3,14 @@ using System.Buffers.Text;
 using System.Text;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
+using Google.Protobuf.WellKnownTypes;
 using RaftKv.Contracts.Etcd;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Node.Etcd;
 
 /// <summary>
-/// Converts encoded rows, events and pieces of snapshots to JSON, straight into the target, and counts the bytes. If the target is null, it
+/// Converts encoded rows and the messages of streams to JSON, straight into the target, and counts the bytes. If the target is null, it
 /// only counts them.
 /// </summary>
 /// <remarks>
@@ -19,8 +20,6 @@ namespace RaftKv.Node.Etcd;
 internal sealed class WireJsonWriter(IBufferWriter<byte>? target)
 {
     private const int Base64GroupBytes = 4;
-    private const string EmptyObject = "{ }";
-    private const string ObjectEnd = " }";
 
     public long Bytes { get; private set; }
 
@@ -28,12 +27,23 @@ internal sealed class WireJsonWriter(IBufferWriter<byte>? target)
         Bytes += target is null ? Encoding.UTF8.GetByteCount(text) : Encoding.UTF8.GetBytes(text, target);
 
     /// <summary>Writes a message as an object. Unknown fields are left out, and the items of a repeated field must be adjacent.</summary>
-    /// <param name="firstMembers">A JSON object as the formatter writes it. The message's fields are added to its members.</param>
-    public void Write(MessageDescriptor type, ReadOnlySpan<byte> message, string firstMembers = EmptyObject)
+    public void Write(MessageDescriptor type, ReadOnlySpan<byte> message, ReadOnlySpan<byte> moreFields = default)
     {
-        ProtoReader reader = new(message, static problem => new MalformedException(problem));
-        Write(firstMembers.AsSpan(..^ObjectEnd.Length));
-        string separator = firstMembers == EmptyObject ? " " : ", ";
+        string separator = Begin(type, message);
+        WriteMembers(type, moreFields, separator);
+        Write(" }");
+    }
+
+    /// <summary>Writes a message as an object that stays open. Returns the separator that must precede a further member.</summary>
+    public string Begin(MessageDescriptor type, ReadOnlySpan<byte> message)
+    {
+        Write("{");
+        return WriteMembers(type, message, separator: " ");
+    }
+
+    private string WriteMembers(MessageDescriptor type, ReadOnlySpan<byte> fields, string separator)
+    {
+        ProtoReader reader = new(fields, static problem => new MalformedException(problem));
         FieldDescriptor? last = null;
         while (reader.MoveNext())
         {
@@ -49,7 +59,7 @@ internal sealed class WireJsonWriter(IBufferWriter<byte>? target)
         }
 
         EndField(last);
-        Write(ObjectEnd);
+        return separator;
     }
 
     private void BeginField(FieldDescriptor field)
@@ -79,6 +89,15 @@ internal sealed class WireJsonWriter(IBufferWriter<byte>? target)
                 break;
             case FieldType.Int64:
                 Write($"\"{(long)reader.Value}\"");
+                break;
+            case FieldType.UInt64:
+                Write($"\"{reader.Value}\"");
+                break;
+            case FieldType.Bool:
+                Write(reader.Value == 0 ? "false" : "true");
+                break;
+            case FieldType.String:
+                Write(JsonFormatter.Default.Format(new StringValue { Value = Encoding.UTF8.GetString(reader.Bytes) }));
                 break;
             case FieldType.Enum:
                 Write($"\"{field.EnumType.FindValueByNumber((int)reader.Value).Name}\"");

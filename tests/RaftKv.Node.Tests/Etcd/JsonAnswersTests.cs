@@ -1,5 +1,7 @@
+using System.Collections;
 using System.Text;
 using Google.Protobuf;
+using Google.Protobuf.Reflection;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Etcd;
@@ -43,13 +45,42 @@ public sealed class JsonAnswersTests
     [Fact]
     public Task The_encoded_fields_of_a_message_allocate_only_their_line()
     {
-        byte[] fields = new SnapshotResponse { Blob = s_large.Value }.ToByteArray();
+        byte[] fields = new WatchResponse { Events = { new Event { Kv = s_large } } }.ToByteArray();
         JsonAnswers answers = AnswersTo(Stream.Null, "HTTP/1.1");
         return AssertFrugalAsync(fields.Length, () =>
         {
-            answers.Write(new SnapshotResponse { RemainingBytes = 1 }, fields);
+            answers.Write(new WatchResponse { WatchId = 1 }, fields);
             return Task.CompletedTask;
         });
+    }
+
+    [Fact]
+    public void A_leader_with_a_large_value_allocates_only_its_encoding_and_its_line()
+    {
+        JsonAnswers answers = AnswersTo(Stream.Null, "HTTP/1.1");
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        answers.Write(new LeaderResponse { Kv = s_large });
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, s_large.Value.Length * 5 / 2);
+    }
+
+    [Fact]
+    public async Task Every_field_of_every_stream_reads_as_protobuf_formats_it()
+    {
+        MessageDescriptor[] streamed =
+        [
+            WatchResponse.Descriptor,
+            LeaseKeepAliveResponse.Descriptor,
+            LeaderResponse.Descriptor,
+            SnapshotResponse.Descriptor,
+        ];
+        foreach (IMessage message in streamed.SelectMany(type => new[] { Filled(type), type.Parser.ParseFrom(ByteString.Empty) }))
+        {
+            using MemoryStream body = new();
+            JsonAnswers answers = AnswersTo(body, "HTTP/2");
+            answers.Write(message);
+            await answers.FlushAsync(default);
+            Assert.Equal($"{{\"result\":{s_formatter.Format(message)}}}\n", Encoding.UTF8.GetString(body.ToArray()));
+        }
     }
 
     // The lengths leave every remainder of base64's groups of three, in one buffer and across several.
@@ -95,6 +126,31 @@ public sealed class JsonAnswersTests
         string line = $"{{\"result\":{s_formatter.Format(new WatchResponse { WatchId = 1, Events = { events } })}}}\n";
         string chunk = $"{line.Length:x}\r\n{line}\r\n";
         Assert.Equal(chunk + chunk, Encoding.UTF8.GetString(body.ToArray()));
+    }
+
+    private static IMessage Filled(MessageDescriptor type)
+    {
+        IMessage message = type.Parser.ParseFrom(ByteString.Empty);
+        foreach (FieldDescriptor field in type.Fields.InFieldNumberOrder())
+        {
+            object value = field.FieldType switch
+            {
+                FieldType.Message => Filled(field.MessageType),
+                FieldType.Bytes => s_large.Key,
+                FieldType.Int64 => long.MinValue,
+                FieldType.UInt64 => ulong.MaxValue,
+                FieldType.Bool => true,
+                FieldType.String => "\"a\\b\"\n<é>",
+                FieldType.Enum => Event.Types.EventType.Delete,
+                _ => throw new NotSupportedException(field.FullName),
+            };
+            if (field.IsRepeated)
+                ((IList)field.Accessor.GetValue(message)).Add(value);
+            else
+                field.Accessor.SetValue(message, value);
+        }
+
+        return message;
     }
 
     private static JsonAnswers AnswersTo(Stream body, string protocol) =>
