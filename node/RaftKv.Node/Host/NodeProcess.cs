@@ -439,7 +439,10 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         new(identity.Name, bootId)
         {
             WallClock = time,
-            Pool = options.Resources.Memory.NewPool(new FreeHeap(options.Resources).Has, new HeapMargin().MakeRoom),
+            Pool = options.Resources.Memory.NewPool(
+                new FreeHeap(options.Resources, new ManagedHeap(), TimeProvider.System).Has,
+                new HeapMargin().MakeRoom
+            ),
             MaxPreparedBytes = options.Resources.Memory.PreparedBytes,
             MaxKeyAheadMillis = options.Limits.MaxIdempotencyKeyAheadMillis,
             MaxCalls = options.Limits.MaxCallsAtOnce,

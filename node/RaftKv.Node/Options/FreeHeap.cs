@@ -8,7 +8,7 @@ namespace RaftKv.Node.Options;
 /// Garbage counts as used until it is collected. A small heap is collected before a loan is refused. That would pause a larger node for too
 /// long, so its heap is collected in the background, for the client's next attempt.
 /// </remarks>
-internal sealed class FreeHeap(ResourcePlan plan)
+internal sealed class FreeHeap(ResourcePlan plan, IManagedHeap heap, TimeProvider time)
 {
     private const int BackgroundIntervalMillis = 10_000;
 
@@ -19,31 +19,39 @@ internal sealed class FreeHeap(ResourcePlan plan)
     private const int RestFactor = 9;
 
     /// <summary>
+    /// If a collection has freed enough, the rest also ends when the process has allocated this share of the heap. A client's next call
+    /// would otherwise be refused for the garbage of its last one.
+    /// </summary>
+    private const double NewGarbageShare = 1.0 / 16;
+
+    /// <summary>
     /// The lower of the planned heap size and the heap's own limit. The latter is higher if the process has only a soft memory limit. If
     /// the plan has no heap size, it is taken to be three quarters of the node's memory, or else of the machine's.
     /// </summary>
-    private readonly long _limit = Math.Min(
-        plan.Memory.HeapBytes ?? ((plan.MemoryBytes ?? plan.MachineBytes) / 4 * 3),
-        GC.GetGCMemoryInfo().TotalAvailableMemoryBytes
-    );
+    private readonly long _limit = Math.Min(plan.Memory.HeapBytes ?? ((plan.MemoryBytes ?? plan.MachineBytes) / 4 * 3), heap.LimitBytes);
     private long _nextCollectionMillis;
+    private long _nextCollectionAtBytes = long.MaxValue;
 
-    private long FreeBytes => _limit - GC.GetTotalMemory(forceFullCollection: false);
+    private long FreeBytes => _limit - heap.UsedBytes;
+
+    private long NowMillis => (long)time.GetElapsedTime(startingTimestamp: 0).TotalMilliseconds;
 
     /// <summary>Returns whether this many bytes of the heap are unused. It may collect garbage first.</summary>
     public bool Has(long bytes)
     {
         if (FreeBytes >= bytes)
             return true;
-        long start = Environment.TickCount64;
-        if (start < _nextCollectionMillis)
+        long start = NowMillis;
+        if (start < _nextCollectionMillis && heap.AllocatedBytes < _nextCollectionAtBytes)
             return false;
 
         // LoadBytes is the least memory in which a node is tested under load. A node without a memory size (null) is not small.
         bool isSmall = plan.MemoryBytes <= ResourcePlan.LoadBytes;
-        GC.Collect(GC.MaxGeneration, GCCollectionMode.Forced, blocking: isSmall);
-        long end = Environment.TickCount64;
+        heap.Collect(blocking: isSmall);
+        long end = NowMillis;
         _nextCollectionMillis = end + (RestFactor * (end - start)) + (isSmall ? 0 : BackgroundIntervalMillis);
-        return FreeBytes >= bytes;
+        bool hasBytes = FreeBytes >= bytes;
+        _nextCollectionAtBytes = hasBytes ? heap.AllocatedBytes + (long)(_limit * NewGarbageShare) : long.MaxValue;
+        return hasBytes;
     }
 }

@@ -1,0 +1,26 @@
+namespace RaftKv.Node.Options;
+
+/// <summary>What <see cref="FreeHeap"/> needs of the garbage collector.</summary>
+internal interface IManagedHeap
+{
+    long LimitBytes { get; }
+
+    /// <summary>The size of the objects in the heap, including garbage.</summary>
+    long UsedBytes { get; }
+
+    /// <summary>All that the process has allocated since its start.</summary>
+    long AllocatedBytes { get; }
+
+    void Collect(bool blocking);
+}
+
+internal sealed class ManagedHeap : IManagedHeap
+{
+    public long LimitBytes => GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
+
+    public long UsedBytes => GC.GetTotalMemory(forceFullCollection: false);
+
+    public long AllocatedBytes => GC.GetTotalAllocatedBytes();
+
+    public void Collect(bool blocking) => GC.Collect(GC.MaxGeneration, GCCollectionMode.Forced, blocking);
+}
