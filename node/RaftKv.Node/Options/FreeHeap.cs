@@ -12,25 +12,22 @@ internal sealed class FreeHeap(ResourcePlan plan, IManagedHeap heap, TimeProvide
 {
     private const int BackgroundIntervalMillis = 10_000;
 
-    /// <summary>
-    /// After a collection, the next one waits this many times as long as it took. Refused clients can therefore pause the node for at most
-    /// a tenth of the time.
-    /// </summary>
+    /// <summary>Each collection adds a rest of this many times its length, so that loans pause the node for a tenth of the time.</summary>
     private const int RestFactor = 9;
 
     /// <summary>
-    /// If a collection has freed enough, the rest also ends when the process has allocated this share of the heap. A client's next call
-    /// would otherwise be refused for the garbage of its last one.
+    /// While collections free enough, this much rest may be put off. One collection on a busy CPU would otherwise cause a rest in which a
+    /// client's next call is refused for the garbage of its last one.
     /// </summary>
-    private const double NewGarbageShare = 1.0 / 16;
+    private const int MaxDeferredRestMillis = 5_000;
 
     /// <summary>
     /// The lower of the planned heap size and the heap's own limit. The latter is higher if the process has only a soft memory limit. If
     /// the plan has no heap size, it is taken to be three quarters of the node's memory, or else of the machine's.
     /// </summary>
     private readonly long _limit = Math.Min(plan.Memory.HeapBytes ?? ((plan.MemoryBytes ?? plan.MachineBytes) / 4 * 3), heap.LimitBytes);
-    private long _nextCollectionMillis;
-    private long _nextCollectionAtBytes = long.MaxValue;
+    private long _restEndMillis;
+    private bool _mayDeferRest;
 
     private long FreeBytes => _limit - heap.UsedBytes;
 
@@ -42,16 +39,17 @@ internal sealed class FreeHeap(ResourcePlan plan, IManagedHeap heap, TimeProvide
         if (FreeBytes >= bytes)
             return true;
         long start = NowMillis;
-        if (start < _nextCollectionMillis && heap.AllocatedBytes < _nextCollectionAtBytes)
+        if (start < _restEndMillis - (_mayDeferRest ? MaxDeferredRestMillis : 0))
             return false;
 
         // LoadBytes is the least memory in which a node is tested under load. A node without a memory size (null) is not small.
         bool isSmall = plan.MemoryBytes <= ResourcePlan.LoadBytes;
         heap.Collect(blocking: isSmall);
-        long end = NowMillis;
-        _nextCollectionMillis = end + (RestFactor * (end - start)) + (isSmall ? 0 : BackgroundIntervalMillis);
+        long pauseMillis = NowMillis - start;
+        long restMillis = (RestFactor * pauseMillis) + (isSmall ? 0 : BackgroundIntervalMillis);
+        _restEndMillis = Math.Max(_restEndMillis, start) + pauseMillis + restMillis;
         bool hasBytes = FreeBytes >= bytes;
-        _nextCollectionAtBytes = hasBytes ? heap.AllocatedBytes + (long)(_limit * NewGarbageShare) : long.MaxValue;
+        _mayDeferRest = isSmall && hasBytes;
         return hasBytes;
     }
 }

@@ -8,9 +8,6 @@ internal interface IManagedHeap
     /// <summary>The size of the objects in the heap, including garbage.</summary>
     long UsedBytes { get; }
 
-    /// <summary>All that the process has allocated since its start.</summary>
-    long AllocatedBytes { get; }
-
     void Collect(bool blocking);
 }
 
@@ -19,8 +16,6 @@ internal sealed class ManagedHeap : IManagedHeap
     public long LimitBytes => GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
 
     public long UsedBytes => GC.GetTotalMemory(forceFullCollection: false);
-
-    public long AllocatedBytes => GC.GetTotalAllocatedBytes();
 
     public void Collect(bool blocking) => GC.Collect(GC.MaxGeneration, GCCollectionMode.Forced, blocking);
 }

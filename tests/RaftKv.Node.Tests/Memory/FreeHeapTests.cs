@@ -26,33 +26,26 @@ public sealed class FreeHeapTests
         }
     }
 
-    [Fact]
-    public void Refused_calls_pause_the_node_for_a_tenth_of_the_time_however_much_they_allocate()
+    // Granted loans get six more collections: five for the rest that is put off, and one whose rest has only begun.
+    [Theory]
+    [InlineData(80, 106)]
+    [InlineData(101, 100)]
+    public void Granted_and_refused_loans_pause_the_node_for_a_tenth_of_the_time(long mebibytes, int collections)
     {
-        for (int call = 0; call < 90; call++)
+        DateTimeOffset end = _heap.Time.GetUtcNow() + (1_000 * s_pause);
+        while (_heap.Time.GetUtcNow() < end)
         {
             _heap.AddGarbage(40 * Mebi);
-            Assert.False(_free.Has(_heap.LimitBytes + 1));
+            _free.Has(mebibytes * Mebi);
             _heap.Time.Advance(s_pause);
         }
 
-        Assert.Equal(10, _heap.Collections);
-    }
-
-    [Fact]
-    public void A_little_garbage_causes_no_collection_during_the_rest()
-    {
-        _heap.AddGarbage(Mebi);
-        Assert.True(_free.Has(_heap.LimitBytes));
-        _heap.AddGarbage(Mebi);
-        Assert.False(_free.Has(_heap.LimitBytes));
-        _heap.Time.Advance(9 * s_pause);
-        Assert.True(_free.Has(_heap.LimitBytes));
+        Assert.Equal(collections, _heap.Collections);
     }
 
     private sealed class FakeHeap : IManagedHeap
     {
-        public FakeTimeProvider Time { get; } = new();
+        public FakeTimeProvider Time { get; } = new(DateTimeOffset.UnixEpoch);
 
         public int Collections { get; private set; }
 
@@ -60,13 +53,7 @@ public sealed class FreeHeapTests
 
         public long UsedBytes { get; private set; }
 
-        public long AllocatedBytes { get; private set; }
-
-        public void AddGarbage(long bytes)
-        {
-            UsedBytes += bytes;
-            AllocatedBytes += bytes;
-        }
+        public void AddGarbage(long bytes) => UsedBytes += bytes;
 
         public void Collect(bool blocking)
         {
