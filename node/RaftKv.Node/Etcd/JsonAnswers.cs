@@ -112,6 +112,7 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
     public override async Task WriteEventsAsync(WatchResponse rest, IEnumerable<ReadOnlyMemory<byte>> events, CancellationToken gone)
     {
         await SendLinesAsync(gone);
+        byte[] encodedRest = rest.ToByteArray();
         try
         {
             WireJsonWriter framing = new(Response.BodyWriter);
@@ -133,7 +134,7 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
         {
             WireJsonWriter text = new(target);
             text.Write(ResultStart);
-            string separator = text.Begin(WatchResponse.Descriptor, rest.ToByteArray());
+            string separator = text.Begin(WatchResponse.Descriptor, encodedRest);
             string before = $"{separator}\"events\": [ ";
             foreach (ReadOnlyMemory<byte> change in events)
             {
