@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Text.Unicode;
 
@@ -37,6 +38,7 @@ internal static unsafe class OutOfMemoryExit
         s_line = new byte[256];
         s_prefixBytes = Append(0, $"fatal: out of memory: an allocation failed, with a heap limit of {s_heapBytes >> 20} MiB, on thread ");
         AppDomain.CurrentDomain.FirstChanceException += static (_, thrown) => OnThrown(thrown.Exception);
+        FatalError.GuardedThread("HEAP", WatchForThrashing).Start();
     }
 
     /// <summary>
@@ -47,8 +49,12 @@ internal static unsafe class OutOfMemoryExit
     {
         while (failure is not (null or OutOfMemoryException))
             failure = failure.InnerException;
-        if (failure is null || s_prefixBytes == 0)
-            return;
+        if (failure is not null && s_prefixBytes > 0)
+            Exit();
+    }
+
+    private static void Exit()
+    {
         ReadOnlySpan<char> thread = Thread.CurrentThread.Name;
         if (Interlocked.Exchange(ref s_ending, 1) != 0)
             while (true)
@@ -82,6 +88,22 @@ internal static unsafe class OutOfMemoryExit
             return;
         if (GC.GetTotalMemory(forceFullCollection: false) >= s_heapBytes / 3 * 2)
             ExitIfCauseOf(thrown);
+    }
+
+    /// <summary>
+    /// Ends a process whose heap is too full to call <see cref="OnThrown"/>. .NET allocates the event's arguments first. If that fails too,
+    /// it raises the event for the new exception, and so goes on collecting without end.
+    /// </summary>
+    private static void WatchForThrashing()
+    {
+        GcThrashing thrashing = new(Sample());
+        do
+        {
+            Thread.Sleep(GcThrashing.Interval);
+        } while (!thrashing.Observe(Sample()));
+        Exit();
+
+        static GcSample Sample() => new(Stopwatch.GetElapsedTime(0), GC.GetTotalPauseDuration(), GC.GetTotalAllocatedBytes());
     }
 
     private static int Append(int offset, ReadOnlySpan<char> text)
